@@ -79,6 +79,7 @@ impl Tables {
     fn take_reads(&mut self, ids: &[RequestId], result: ReadResult, into: &mut Deliveries) {
         for id in ids {
             self.role_checks.remove(id);
+            // The group may have been completed already, for example by `Waiters::stop`.
             let Some(reads) = self.reads.remove(id) else { continue };
             self.reads_waiting -= reads.len();
             into.0.push(Delivery::Reads(reads, result));
@@ -105,6 +106,8 @@ impl Tables {
         into: &mut Deliveries,
     ) {
         for (id, mut outcome) in outcomes {
+            // Nobody waits here if another member made the proposal, if its client has given up, or
+            // if it has already been completed with an error.
             if let Some(proposal) = self.proposals.remove(&id) {
                 outcome.passage =
                     proposal.taken.map(|taken| Box::new(self.timeline.passage(taken, now)));
@@ -211,7 +214,8 @@ impl Waiters {
     }
 
     /// Registers proposals with the current leader and term. Call this before passing the proposals
-    /// to raft. A client that gives up must drop its receiver before [`Waiters::forget`].
+    /// to raft. A client that gives up must drop its receiver before [`Waiters::forget`]. After
+    /// [`Waiters::stop`], the senders are dropped without an outcome.
     pub fn propose(
         &self,
         leader: NodeId,
@@ -232,8 +236,8 @@ impl Waiters {
     }
 
     /// Registers a group of reads under one ID. Call this before asking raft to confirm the commit
-    /// index for them. Returns `None` when too many reads are waiting. In that case, the given
-    /// reads have been completed with an error.
+    /// index for them. Returns `None` when too many reads are waiting, or after [`Waiters::stop`].
+    /// In both cases, the given reads have been completed with an error.
     pub fn read(&self, senders: Vec<oneshot::Sender<ReadResult>>) -> Option<RequestId> {
         let mut tables = self.0.lock();
 
@@ -293,7 +297,8 @@ impl Waiters {
         // Reads are not timed individually, so the time at which raft confirmed this read is
         // estimated. A confirmed read waits for apply in `parked`. If reads have left `parked`
         // after `taken`, this read was probably among them, so the start of their wait is used.
-        // Otherwise the estimate comes from the reads with the lowest index in `parked`.
+        // Otherwise the estimate comes from the reads with the lowest index in `parked`. If no read
+        // is parked either, the whole time counts as waiting for raft.
         let responded =
             tables.last_parked.filter(|(_, until)| *until > taken).map(|(since, _)| since);
         let parked = responded.or_else(|| tables.parked.values().next().map(|(since, _)| *since));

@@ -147,10 +147,13 @@ impl WatchHub {
         let mut waiting = self.waiting.lock();
         let has_streams = self.has_streams();
         let limits = (self.tuning.watch_revisions, self.publish_bytes.load(Ordering::Relaxed));
+        // `admits` also adds the batch to the backlog counters. If it refuses the batch, `skip`
+        // resets them.
         if has_streams && waiting.admits(batch.as_slice(), limits) {
             waiting.revisions.extend(batch);
         } else {
-            // Apply never waits for watchers. They read the dropped events from history.
+            // There is no stream, or too many events are waiting. Apply never waits for watchers,
+            // so they read the dropped events from history.
             waiting.skip(last);
         }
         has_streams

@@ -103,6 +103,8 @@ impl Archive {
                 let deadline = time.instant + quorum_timeout;
                 let has_quorum = match asked.poll() {
                     Poll::Pending if now < deadline => return Ok(Next::At(deadline)),
+                    // The timeout has passed, or the read has ended. A read that has failed, for
+                    // example because too many reads are waiting, counts like a lost quorum.
                     response => response == Poll::Ready(Some(Ok(()))),
                 };
                 self.set_goal(time, has_quorum);
@@ -196,9 +198,11 @@ impl Archive {
             // While this member's requests were failing, another member may have taken over and
             // written to the store. So after a long outage, list the store again.
             Some((since, _)) if since + self.pace.poll_interval <= now => self.start_over(),
+            // Nothing has failed, or the outage is still short and the retry is due.
             _ => {}
         }
 
+        // This clears `failure`. If the attempt fails again, the start of the outage is kept.
         let since = self.failure.take().map_or(now, |(since, _)| since);
         self.advance(now, host).unwrap_or_else(|error| {
             self.shared.archiving.report(Work::Entries, Some(error));
@@ -249,6 +253,8 @@ impl Step for Archive {
     fn finish(&mut self, _: &dyn Host) -> Result<(), FatalError> {
         if self.writer.is_appending() && self.failure.is_none() {
             let goal = self.writer.log.goal(None);
+            // An error ends the loop like a reached goal does, so that a failing store is not
+            // retried during the shutdown.
             while self.writer.write(&goal) == Ok(Then::Continue) {}
         }
         Ok(())

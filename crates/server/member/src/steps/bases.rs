@@ -144,6 +144,8 @@ impl Bases {
             }
             Stage::Capturing(asked, content) => {
                 let Poll::Ready(captured) = asked.poll() else { return Ok(Next::Idle) };
+                // `Flush` keeps a request until it has served it. So the request is dropped only if
+                // the member is stopping or has failed.
                 let Some(captured) = captured else {
                     self.stage = Stage::Idle;
                     return Ok(Next::At(self.shared.clock.now() + self.options.pace.backoff));
@@ -217,6 +219,8 @@ impl Bases {
             host.send(Message::Archive(ToArchive::BaseWritten));
         }
 
+        // If no base is known yet, only the newest digests are kept. `id` is then a harmless
+        // stand-in for the base.
         let base = self.chain.base.max(schedule.own_base);
         // A store may forbid deletes. The error is ignored here: old digests do no harm, and the
         // deletion of expired objects (`--archive-retention`) reports the same problem.
@@ -244,7 +248,8 @@ impl Bases {
         let may_retry = matches!(&self.stage, Stage::Uploading(upload) if upload.may_retry());
 
         // An upload holds a view of the database, whose pages cannot be reused meanwhile. So after
-        // a few failures the upload is abandoned, and the next attempt waits longer.
+        // a few failures the upload is abandoned, and the next attempt waits longer. The longer
+        // wait also applies if no upload is running, because deleting expired objects has failed.
         if !may_retry {
             let stage = std::mem::replace(&mut self.stage, Stage::Idle);
             self.respond(&Err(error.clone()));

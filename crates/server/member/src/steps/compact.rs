@@ -195,6 +195,8 @@ impl Step for Compact {
     type Message = ToCompact;
 
     fn receive(&mut self, message: ToCompact) {
+        // After `Replaced`, the compaction in progress begins again in the new database. A request
+        // that is outstanding still gets its response, so `is_waiting` stays as it is.
         match message {
             ToCompact::Schedule(revision) => self.scheduled.push_back(revision),
             ToCompact::Resume(revision) => {
@@ -276,6 +278,8 @@ fn finished_compaction(view: &dyn View) -> Result<Revision, EngineError> {
     let row = view.get(Bucket::Meta, b"finishedCompactRev")?;
     match row.and_then(|row| RevKey::parse(&row)) {
         Some((key, _)) => Ok(key.main),
+        // The row is missing until the first compaction has finished. A malformed row would get
+        // here too, but the member refuses to load a database that has such a row.
         None => Ok(mvcc::NEVER_COMPACTED),
     }
 }
@@ -311,6 +315,8 @@ impl Batch {
     ) -> Result<Self, EngineError> {
         let mut batch = Self::default();
         view.scan(Bucket::Key, &from.to_live(), &mut |key, stored| {
+            // Only corruption can make a key or, below, a value unparsable, because loading a
+            // database fails on such rows. The row is skipped: it is neither hashed nor deleted.
             let Some((revision, is_tombstone)) = RevKey::parse(key) else {
                 return ControlFlow::Continue(());
             };

@@ -13,7 +13,8 @@ use super::{FatalError, Next, Step};
 use crate::host::Host;
 use crate::steps::handles::FetchHandles;
 
-/// Maximum number of followers whose file positions are cached. Beyond it, the cache is cleared.
+/// The file positions of followers are cached. If the cache has more than this many followers, it
+/// is cleared when a request arrives while no other request is queued.
 const LOOKUPS_MAX: usize = 16;
 
 /// Reads entries from the WAL for followers that need entries which are no longer in memory. It
@@ -34,6 +35,8 @@ impl Step for Fetch {
     type Message = consensus::Fetch;
 
     fn receive(&mut self, request: consensus::Fetch) {
+        // A queued request may be in the middle of a scan, whose position is in `lookups`. So the
+        // cache is cleared only while no request is queued.
         if self.requests.is_empty() && self.lookups.len() > LOOKUPS_MAX {
             self.lookups.clear();
         }

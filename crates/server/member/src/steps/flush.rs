@@ -123,6 +123,8 @@ impl Flush {
 
     /// Commits the rows that `take_rows` has prepared, if any.
     fn commit(&mut self, host: &dyn Host) -> Result<(), FatalError> {
+        // `finish` also calls this when no rows were taken. `engine` is never `None` here: after a
+        // failed replacement, `replacement` keeps both callers from committing.
         let (Some(taken), Some(engine)) = (self.taken.take(), &mut self.engine) else {
             return Ok(());
         };
@@ -180,6 +182,7 @@ impl Flush {
     }
 
     fn move_pages(&mut self, host: &dyn Host) -> Result<(), EngineError> {
+        // `engine` is missing only after a failed replacement, and `run` does not get here then.
         let Some(engine) = &mut self.engine else { return Ok(()) };
         let finished = self.defragment.move_pages(engine.as_mut())?;
         self.shared.state.set_view(engine.view());
@@ -262,6 +265,7 @@ impl Step for Flush {
         let is_hurried = std::mem::take(&mut self.is_hurried);
         let urgency = if is_hurried { Urgency::Now } else { self.shared.state.urgency() };
         self.schedule.plan(urgency, now);
+        // If a commit is due, `begin` also clears the due time and records the commit's start.
         if !self.schedule.begin(now) {
             return Ok(self.wait());
         }

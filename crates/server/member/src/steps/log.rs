@@ -94,7 +94,8 @@ impl Log {
             }
         }
 
-        // Only write here. The next run syncs the group.
+        // Only write here. The next run syncs the group, if raft requires that. A snapshot record
+        // does not depend on this, because `save_snapshot` has synced it already.
         let began = self.shared.clock.now();
         let sync = false;
         self.wal.flush(sync)?;
@@ -169,8 +170,9 @@ impl Step for Log {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let fatal = FatalError::during("write log");
-        // The receipt that is sent to raft declares every written entry durable. So each batch is
-        // synced before the next batch is written. Jobs that arrive meanwhile share the next sync.
+        // The receipt that is sent to raft declares every written entry durable. So each batch with
+        // entries is synced before the next batch is written. Jobs that arrive meanwhile share the
+        // next sync.
         if let Some(written) = self.unsynced.take() {
             if let Some(number) = self.sync(written, host).map_err(fatal)? {
                 host.send(Message::Raft(ToRaft::Persisted(number, self.receipt())));

@@ -54,6 +54,7 @@ impl Purge {
         recorded: LogIndex,
         now: Instant,
     ) -> Option<Instant> {
+        // The condition also clears `due`. Only `plan` or a failure schedules the next purge.
         if self.due.take_if(|due| *due <= now).is_some() {
             let before = self.deleted.len();
             let truncate_later = |file: Arc<dyn BlockFile>| {
@@ -87,7 +88,8 @@ impl Purge {
         }
 
         let rest = file.len().map_or(0, |len| len.saturating_sub(TRUNCATE_STEP_BYTES));
-        // Closing the file frees what is left of it.
+        // Closing the file frees what is left of it. The file is also closed if reading its length
+        // or truncating it has failed, and is then freed all at once.
         if rest == 0 || file.set_len(rest).is_err() {
             self.deleted.pop_front();
         }

@@ -113,7 +113,8 @@ impl Step for Raft {
         };
 
         // A peer's message is ignored if its sender is unknown (see `is_stranger`), or if it
-        // forwards only v2 writes while some member cannot apply them.
+        // forwards only v2 writes while some member cannot apply them. If the message also has
+        // other entries, `drop_forwarded_v2_writes` removes the v2 writes, and the rest goes on.
         if let Input::Message(message) = &mut input
             && (self.is_stranger(NodeId(message.from))
                 || !drop_forwarded_v2_writes(&self.shared, message))
@@ -280,7 +281,8 @@ impl Raft {
         self.driver.step(proposal);
         self.work(host)?;
         // The keeper allows only one uncommitted batch of lease checkpoints. It needs this index to
-        // tell when the batch that was just proposed is committed.
+        // tell when the batch that was just proposed is committed. The keeper is looked up again,
+        // because `work` replaces or removes it if this member's role has changed.
         self.lease_keeper.iter_mut().for_each(|keeper| keeper.appended(self.driver.last_index()));
         Ok(())
     }
@@ -374,6 +376,7 @@ impl Raft {
     fn successor(&self) -> Option<NodeId> {
         let voters = self.driver.conf_state().voters;
         let status = self.driver.status();
+        // `progress` is empty unless this member leads, so a follower with a slow disk stops here.
         let (_, own_progress) = status.progress.iter().find(|(id, _)| *id == self.shared.local)?;
         let own = own_progress.matched;
 
@@ -465,6 +468,8 @@ impl Raft {
     }
 
     fn write_began(&mut self, number: u64, entries: &[raftpb::Entry]) {
+        // A write may have no entries, for example if it records only a vote or a commit index.
+        // Such a write is not timed.
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
         self.waiters.write_began(number, (LogIndex(first.index), LogIndex(last.index)));
         self.slow_log.began(number, LogIndex(last.index), self.shared.clock.now());

@@ -63,6 +63,8 @@ impl Scrub {
                 Stage::Database(bolt::Scrubber::default()),
             ),
             Stage::Database(at) => (state.view().scrub(at, budget_bytes)?, Stage::Snapshot),
+            // `run` handles `Pause` itself, so only `Snapshot` gets here. Loading the newest
+            // `.snap` file verifies it. A member that has no such file has nothing to check.
             Stage::Snapshot | Stage::Pause => {
                 self.snaps.names()?.last().map(|name| self.snaps.load(name)).transpose()?;
                 return Ok(None);
@@ -87,7 +89,8 @@ impl Scrub {
         tracing::error!(error = with_causes(&finding), "scrub found a corrupt or unreadable file");
 
         // The server can repair corruption by restarting and fetching the data from its peers, so
-        // it is told about corruption. Any other read error is only logged.
+        // it is told about corruption. Any other read error is only logged, and shown in the
+        // `damaged` metric.
         let is_damage = match finding {
             ScrubError::Wal(error) => error.is_damage(),
             ScrubError::Database(error) => error.is_damage(),
@@ -108,6 +111,8 @@ impl Step for Scrub {
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
         let now = self.shared.clock.now();
+        // If the time has come, the condition also clears `due`. It stays `None` while this step
+        // waits for `Log`.
         if self.due.take_if(|due| *due <= now).is_none() {
             return Ok(self.due.map_or(Next::Idle, Next::At));
         }
@@ -126,6 +131,7 @@ impl Step for Scrub {
                 // Wait for as long as these bytes take at the configured rate.
                 self.due = Some(now + Duration::from_micros(bytes * 1_000_000 / rate));
             }
+            // All files are checked, or an error has ended the scan before the remaining files.
             ended => self.end_pass(ended.err(), host),
         }
         Ok(self.due.map_or(Next::Idle, Next::At))

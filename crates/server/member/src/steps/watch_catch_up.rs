@@ -47,6 +47,7 @@ impl CatchUp {
         // A closed stream may have many watchers. They are removed in parts, so that others get the
         // table's lock in between.
         if let Some(stream) = ended.last() {
+            // `remove_some` returns true once the stream has no watcher left.
             if watchers.remove_some(*stream, REMOVED_AT_ONCE) {
                 ended.pop();
             }
@@ -54,6 +55,8 @@ impl CatchUp {
         }
 
         // Watchers that are only a little behind are served without reading the database.
+        // `catch_up_recent` sends them events from memory. It returns false if no watcher waits, or
+        // if the next watcher needs older events.
         let bytes_max = hub.chunk_bytes(&|| host.free_memory());
         if watchers.catch_up_recent(
             compacted,
@@ -85,6 +88,7 @@ impl CatchUp {
     fn send(&mut self, mut chunk: FetchedChunk, host: &dyn Host) -> Next {
         let hub = &self.shared.watch;
         let Table { watchers, queues, .. } = &mut *hub.lock_table();
+        // One call serves only a limited number of watchers, and returns true if others are left.
         if watchers.catch_up(&mut chunk, &mut hub.sink(queues, &|| host.free_memory())) {
             self.stage = Some(Stage::Send(chunk));
         }

@@ -17,6 +17,7 @@ impl RaftEnd {
         let now = self.0.clock.now();
         let mut tables = self.0.lock();
         for id in ids {
+            // A proposal is missing if its client has given up, or if it has failed meanwhile.
             if let Some(proposal) = tables.proposals.get_mut(&id) {
                 proposal.taken = Some(now);
             }

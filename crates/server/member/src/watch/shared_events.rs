@@ -57,7 +57,8 @@ impl SharedEvents {
         self.0.bytes_on_disk
     }
 
-    /// The revisions of the first and the last event.
+    /// The revisions of the first and the last event. The fallback to 0 is not reached for events
+    /// from the store, which sends neither an empty list nor a malformed pair.
     pub(super) fn revisions(&self) -> (Revision, Revision) {
         let revision = |event: Option<&Event>| {
             let pair = event.and_then(|event| KvView::parse(&event.kv).ok());

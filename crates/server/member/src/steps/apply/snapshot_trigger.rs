@@ -38,6 +38,8 @@ impl SnapshotTrigger {
     /// when enough entries or bytes have been added to the log.
     pub(super) fn begin(&mut self, applied: LogIndex, log_bytes: u64) -> bool {
         let since = applied.0.saturating_sub(self.last.0);
+        // `--snapshot-count` cannot be 0. `max(1)` protects the division if `every` was set to 0 in
+        // code.
         let is_due = since > self.every
             && is_worth_it(self.last_bytes, log_bytes, since / self.every.max(1));
 

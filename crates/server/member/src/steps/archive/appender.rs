@@ -31,7 +31,7 @@ pub(super) enum Appended {
     Segment { entry_bytes: u64 },
     /// The goal is reached.
     Fully,
-    /// The log no longer has the entry with this index, so the history ends.
+    /// The entry with this index could not be read from the log, so the history ends.
     Lost(LogIndex),
 }
 
@@ -119,6 +119,8 @@ impl Appender {
                 }
                 Appended::Nothing
             }
+            // The entries were purged or replaced by a snapshot, a file of the log is corrupt, or
+            // the file system has failed. The read is not retried in any of these cases.
             Err(error) => {
                 tracing::warn!(history = %self.history, index = index.0, error = with_causes(&error), "the \
                     log no longer has entries that the archive lacks, so that history ends here; \
@@ -158,9 +160,12 @@ impl Appender {
         // time are archived. The goal's time may be used only when all entries up to the goal have
         // been read from the log. Until then, the segment repeats the previous time.
         let end = if self.taken() == goal.index {
+            // Without a quorum, the goal has no time, so the previous time is repeated too.
             let until_ms = goal.confirmed.map_or(self.end.until_ms, |time| time.unix_ms);
             Mark { index, until_ms, revision: goal.revision }
         } else {
+            // The revision is only sampled, so it may be lower than the true revision at `index`.
+            // If no sample falls into this segment, the previous revision is repeated.
             Mark { index, revision: revision.unwrap_or(self.end.revision), ..self.end }
         };
 

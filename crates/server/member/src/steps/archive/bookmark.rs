@@ -18,6 +18,8 @@ const NAME: &str = "archive-history.tmp";
 /// The name of the history is padded with spaces to this length.
 const FILE_BYTES: usize = 64;
 
+/// Returns `None` if the file is missing, cannot be read, or does not hold the name of a history.
+/// All three cases count as a lost file.
 pub(super) fn read(options: &Options) -> Option<HistoryId> {
     let file = options.disk.open(&options.paths.wal.join(NAME), OpenMode::Read).ok()?;
     let mut content = [0; FILE_BYTES];

@@ -38,6 +38,7 @@ impl Clocks {
         let now = shared.clock.now();
         if let Some(responses) = self.poll.as_mut().and_then(Round::take_responses) {
             self.poll = None;
+            // A peer that has not responded is left out, and so is etch 0.3, which reports no time.
             let times = Vec::from_iter(
                 responses.iter().filter_map(|(id, response)| Some((*id, (*response)?.unix_ms?))),
             );
@@ -62,6 +63,7 @@ impl Clocks {
             });
 
             if peers.is_empty() {
+                // No other clock is left to compare with, so the earlier results are discarded.
                 *self = Self::default();
             } else if is_due || peers.len() > self.peers.len() {
                 self.peers = peers
@@ -78,7 +80,8 @@ impl Clocks {
     fn compare(&mut self, times: &[(NodeId, u64)], unix_ms: u64, now: Instant) {
         // A peer read its clock at some unknown moment between the query and now. If its time lies
         // between this member's times at those two moments, the clocks count as equal. Otherwise
-        // the skew is the distance to the nearer of the two times.
+        // the skew is the distance to the nearer of the two times. `polled_at` is never `None`
+        // here, because the caller has checked it.
         let asked_ms = unix_ms.saturating_sub(millis(now - self.polled_at.unwrap_or(now)));
         let ahead = |time: u64| time.wrapping_sub(time.clamp(asked_ms, unix_ms)).cast_signed();
 
@@ -107,6 +110,8 @@ impl Clocks {
         );
     }
 
+    /// Returns by how much the wall clock is behind the last median, advanced to `now`. Returns
+    /// `None` if no clocks have been compared yet.
     fn behind_median(&self, unix_ms: u64, now: Instant) -> Option<i64> {
         let (median_ms, at) = self.median?;
         Some(median_ms.saturating_add(millis(now - at)).wrapping_sub(unix_ms).cast_signed())

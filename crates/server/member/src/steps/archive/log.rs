@@ -45,8 +45,8 @@ pub(super) struct Timestamp {
 pub(super) enum Owner {
     Ours,
     Foreign,
-    /// The comparison proves nothing: this member no longer has the segment's last entry, or that
-    /// entry is empty and so could be equal in unrelated logs.
+    /// The comparison proves nothing: this member cannot read the segment's last entry from its
+    /// log, or that entry is empty and so could be equal in unrelated logs.
     Unknown,
 }
 
@@ -153,6 +153,7 @@ impl Log {
             Some(own) if own.link(index) != segment.link => Owner::Foreign,
             // Only an entry with data has a request ID, which makes it unique.
             Some(own) if !own.data.is_empty() => Owner::Ours,
+            // The entries are equal but empty, or this member's entry could not be read.
             _ => Owner::Unknown,
         }
     }
@@ -168,8 +169,8 @@ impl Log {
             .map(|it| LogIndex(it.index))
     }
 
-    /// Returns the hash ([`ArchivedEntry::link`]) of an applied entry, if the log still has the
-    /// entry.
+    /// Returns the hash ([`ArchivedEntry::link`]) of an applied entry, if the entry can still be
+    /// read from the log.
     pub(super) fn link(&mut self, index: LogIndex) -> Option<u64> {
         let goal = self.goal(None);
         self.entry(index, &goal).map(|entry| ArchivedEntry::of(entry).link(index))
@@ -184,6 +185,8 @@ impl Log {
         )
     }
 
+    /// Returns `None` if the log no longer has the entry, but also if a file of the log is corrupt
+    /// or the file system fails. The error is not logged.
     fn entry(&mut self, index: LogIndex, goal: &Goal) -> Option<Entry> {
         self.read(index..=index, goal).ok()?.pop()
     }
@@ -194,6 +197,8 @@ impl Log {
         goal: &Goal,
     ) -> Result<Vec<Entry>, WalError> {
         let options = &self.shared.options;
+        // One call scans only a limited part of the log, and returns `None` if it has to scan
+        // further. The next call continues from there.
         loop {
             let wanted = (indexes.clone(), self.pace.object_bytes);
             let read =

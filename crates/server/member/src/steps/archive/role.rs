@@ -75,6 +75,7 @@ impl Role {
             return polled_at + interval;
         }
 
+        // If the last poll still waits for a response, no second poll is started.
         if self.poll.is_none() {
             let members = shared.state.read().machine.membership().members.clone();
             if !members.contains_key(&leader) {
@@ -96,7 +97,8 @@ impl Role {
     fn evaluate(&mut self, leader: NodeId, responses: &[(NodeId, Option<PeerArchive>)]) {
         // A follower that has not responded counts as unable to write the archive. A leader that
         // has not responded still counts as able, because raft will replace it if it is really
-        // gone.
+        // gone. A response is also `None` if it was malformed, or if this member has no raft
+        // connection to the peer.
         let able = responses.iter().filter(|(id, response)| match response {
             Some(status) => !status.is_failing,
             None => *id == leader,

@@ -67,8 +67,9 @@ struct Open {
     /// Set only if this member began the history. Another member may have begun a second history at
     /// the same time, so the writer lists the histories again at this time.
     survey_at: Option<Instant>,
-    /// Whether entries that had vanished from the store were already uploaded a second time. If the
-    /// next scan still finds entries missing, a new base is written instead.
+    /// Whether entries that had vanished from the store were already uploaded a second time. If a
+    /// later scan finds entries missing, a new base is written instead. The flag stays set until
+    /// the writer lists the histories again.
     has_refilled: bool,
 }
 
@@ -168,8 +169,8 @@ impl Writer {
                     open.claim_safe(&self.shared, goal);
                     return Ok(Then::Rest);
                 }
-                // The log no longer has the next entry, so continuing this history would leave a
-                // gap. `lost_index` keeps the writer from choosing the history again.
+                // The next entry cannot be read from the log, so continuing this history would
+                // leave a gap. `lost_index` keeps the writer from choosing the history again.
                 Appended::Lost(index) => {
                     self.chooser.lost_index = index;
                     return Ok(self.start_over());
@@ -220,6 +221,8 @@ impl Writer {
                     return Ok(Then::NewRound);
                 }
                 Scanned::Broken(why) => {
+                    // If `refill` returns true, it has moved the appender back to the gap, so the
+                    // next round uploads the missing entries.
                     if open.refill(&mut self.log, &why) {
                         self.reporter.broken(why);
                         return Ok(Then::NewRound);
@@ -279,6 +282,8 @@ impl Open {
     }
 
     fn claim_safe(&self, shared: &ArchiveHandles, goal: &Goal) {
+        // Nothing is promised while the chain is being scanned or repaired, or if no quorum has
+        // confirmed the goal.
         let (ChainState::Intact { .. }, Some(time)) = (&self.chain, goal.confirmed) else { return };
         assert_eq!(self.appender.end.until_ms, time.unix_ms, "an object names the goal's time");
         shared.archiving.note_safe(self.appender.end, time.instant);
@@ -288,6 +293,7 @@ impl Open {
     /// would also make the newest state restorable, but not the states within the gap. Returns
     /// whether the upload is possible and has been scheduled.
     fn refill(&mut self, log: &mut Log, why: &Break) -> bool {
+        // The other kind of break is the lack of a base, which entries from the log cannot repair.
         let Break::Missing(index) = why else { return false };
         // If rewritten entries vanish again, a new base is written instead.
         if self.has_refilled {

@@ -63,6 +63,9 @@ impl Upload {
         let index = frozen.index;
         let revision = frozen.revision.0.cast_unsigned();
         let file_bytes = shared.state.sizes().total_bytes;
+        // A read error becomes `None`, which differs from every result of a successful read. So if
+        // one read fails, no digest is written. If both fail, the compaction counts as finished,
+        // but `read_part` must then read the same bucket before a digest is stored.
         let [scheduled, finished] = [&b"scheduledCompactRev"[..], b"finishedCompactRev"]
             .map(|key| view.get(Bucket::Meta, key).ok());
 
@@ -141,6 +144,8 @@ impl Upload {
                 self.next_object(options).inspect_err(|_| self.failures = FAILURES_MAX)?;
         }
 
+        // An upload of only the digest has no object to store while it hashes the rows, and none at
+        // all if the digest is omitted.
         if let Some(object) = &self.in_doubt {
             options.store.put(&object.name, object.content.clone())?;
             shared.archiving.note_stored(object.content.len());

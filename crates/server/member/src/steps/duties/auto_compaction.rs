@@ -67,8 +67,8 @@ impl AutoCompaction {
                     );
                     self.schedule.compacted(*at);
                 }
-                // This member has lost its leadership. Every member keeps the schedule, so the next
-                // leader will propose the compaction.
+                // This member has lost its leadership, or is transferring it. Every member keeps
+                // the schedule, so whichever member leads next will propose the compaction.
                 Err(EtcdError::NoLeader) => {}
                 Err(error) => {
                     tracing::warn!(revision = revision.0, %error, "failed to compact the history automatically");

@@ -74,6 +74,8 @@ impl AutoPromotion {
                 }
                 Stage::Next => match self.caught_up.pop() {
                     Some(id) => {
+                        // A learner that has been removed meanwhile is not asked. Without its
+                        // response, `should_vote` refuses the promotion.
                         let membership = shared.summary.membership();
                         let both =
                             [id, shared.local].map(|id| membership.members.get(&id).cloned());
@@ -89,6 +91,7 @@ impl AutoPromotion {
                 Stage::Asked(id, is_connected, round) => match is_connected.poll() {
                     Poll::Pending => return None,
                     Poll::Ready(Some(true)) => Stage::Connected(*id, std::mem::take(round)),
+                    // The learner is not connected, or the query was dropped without a response.
                     Poll::Ready(_) => Stage::Next,
                 },
                 Stage::Connected(id, round) => {
@@ -115,6 +118,8 @@ impl AutoPromotion {
             let (_, presence) = responses.iter().find(|(member, _)| *member == id)?;
             presence.as_ref()
         };
+        // If the learner or this member has not responded, their connections cannot be compared.
+        // The learner is examined again after the next pause.
         let Some((learner, own)) = of(id).zip(of(shared.local)) else { return false };
 
         let is_wanted = learner.is_automatic || shared.options.policies.promotes_learners;
@@ -147,6 +152,8 @@ fn leads_learners(shared: &DutiesHandles) -> bool {
 
 /// Returns the learners that this leader knows to have a given entry.
 fn learners_with(shared: &DutiesHandles, index: LogIndex) -> Vec<NodeId> {
+    // There is no status before raft's first run, and `progress` is empty if this member has lost
+    // its leadership meanwhile. No learner is returned in either case.
     let progress = shared.raft.status().map(|status| status.progress).unwrap_or_default();
     progress
         .iter()

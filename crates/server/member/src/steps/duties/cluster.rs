@@ -176,6 +176,7 @@ impl ClusterDuties {
     /// early tick would cut short.
     fn next_expiry(&self, shared: &DutiesHandles, now: Instant) -> Option<Instant> {
         let deadline_ns = shared.state.read().machine.v2().next_deadline()?;
+        // The conversion fails if the deadline has already passed. No time is left in that case.
         let left_ns = u64::try_from(deadline_ns.saturating_sub(shared.clock.unix_ns()));
         let left = Duration::from_nanos(left_ns.unwrap_or(0)).min(TICK);
         (deadline_ns > self.swept_ns).then(|| now + left)

@@ -55,13 +55,15 @@ impl HashChecks {
     /// Returns when the next check is due.
     ///
     /// # Errors
-    /// In the initial check, this member's data differs, and no majority agrees with it.
+    /// The initial check has failed: this member could not hash its own data, or the hashes differ
+    /// and no majority agrees with this member.
     pub(super) fn run(
         &mut self,
         shared: &DutiesHandles,
         proposer: &Proposer,
         asker: &Asker,
     ) -> Result<Option<Instant>, FatalError> {
+        // The condition advances the initial check, and removes it once it has a result.
         if let Some((comparison, _)) = &mut self.initial
             && let Some(result) = comparison.advance(shared, asker)
             && let Some((_, passed)) = self.initial.take()
@@ -81,7 +83,8 @@ fn check_initial(shared: &DutiesHandles, result: Compared) -> Result<(), FatalEr
     let (_, hashes) =
         result.map_err(|error| FatalError(format!("initial corruption check: {error}")))?;
 
-    // If a majority agrees with this member, the mismatch is another member's problem.
+    // If a majority agrees with this member, the mismatch is another member's problem. The check
+    // also passes if no peer has returned a comparable hash, because nothing differs then.
     let local = shared.local;
     let suspects = hashes.suspects();
     if !suspects.contains(&local) && !suspects.contains(&UNKNOWN) {
@@ -200,6 +203,7 @@ impl Repeated {
     fn go_on(&mut self, shared: &DutiesHandles, is_complete: bool) {
         match (self.older.pop(), &self.subject) {
             (Some(own), _) if !is_complete => self.check = Some(Comparison::of(own, shared)),
+            // A check of all data has only one hash, so `older` is always empty.
             (_, Subject::Everything) => {
                 tracing::info!(is_complete, "finished peer corruption check");
             }
@@ -271,6 +275,7 @@ impl Hashes {
     fn of((local, own): (NodeId, HashReply), peers: Vec<(NodeId, Option<HashReply>)>) -> Self {
         let members = peers.len() + 1;
         let comparable = |(peer, theirs): (NodeId, Option<HashReply>)| {
+            // The peer could not be reached in time, or did not return a hash for this revision.
             let Some(theirs) = theirs else {
                 tracing::info!(%peer, revision = own.hash_revision.0, "peer has no hash to compare");
                 return None;
@@ -296,7 +301,8 @@ impl Hashes {
     }
 
     /// Returns the members whose hash differs from that of a majority of the whole cluster. If the
-    /// hashes differ and there is no such majority, returns [`UNKNOWN`].
+    /// hashes differ and there is no such majority, returns [`UNKNOWN`]. If all known hashes are
+    /// equal, the result is empty, even if they come from less than a majority.
     fn suspects(&self) -> Vec<NodeId> {
         let others = |hash| {
             self.known.iter().filter(move |(_, other)| *other != hash).map(|(member, _)| *member)

@@ -39,6 +39,8 @@ impl Joins {
             Self::Idle => {
                 let applicant = shared.applicants.next()?;
                 let membership = Membership::clone(&shared.summary.membership());
+                // The applicant is a member already, so there is nothing to do for it. `next` has
+                // marked its request as handled, so the loop in `run` goes on to another applicant.
                 if membership.members.contains_key(&applicant.identity.id) {
                     return Some(Self::Idle);
                 }
@@ -77,6 +79,7 @@ fn attempt(
     membership: &Membership,
     present: &[Presence],
 ) -> Option<Pending> {
+    // This member may have lost its leadership since the applicant asked.
     let term = shared.raft.view().led_term()?;
     let now = shared.clock.now();
     let name = &identity.name;

@@ -96,7 +96,11 @@ impl LeaderPriority {
             let (_, presence) = voters.iter().find(|(voter, _)| *voter == id)?;
             presence.as_ref()
         };
+        // Reading the flag clears it. It is read before the early return, so that a slow write
+        // counts only against the check that follows it.
         let was_slow = shared.raft.take_disk_lagged();
+        // The priorities cannot be compared if there is no leader, if the leader or this member has
+        // not responded, or if this member is a learner and so was not asked.
         let Some((own, leader)) = of(shared.local).zip(shared.raft.view().leader.and_then(of))
         else {
             self.checks = 0;

@@ -125,10 +125,14 @@ impl Pending {
                 self.shared.stats.proposals_failed.add(u64::from(self.is_counted));
                 Some(Err(EtcdError::Timeout))
             }
+            // The sender was dropped without an outcome, because the tables of waiting requests
+            // accept no proposals once the member has stopped.
             Poll::Ready(None) => Some(Err(EtcdError::Stopped)),
             Poll::Ready(Some(outcome)) => Some(match outcome.reply {
                 Ok(Reply::V3(Err(error))) | Err(error) => Err(error),
                 Ok(Reply::Members(Err(error))) => Err(error.to_etcd_error()),
+                // The request has succeeded, or it was a v2 request. The reply to a v2 request is
+                // not examined, so that request counts as successful even if the reply is an error.
                 Ok(_) => Ok(()),
             }),
         }

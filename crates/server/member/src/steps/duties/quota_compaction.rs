@@ -96,6 +96,8 @@ impl QuotaCompaction {
         // is needed to learn whether the write fits or needs a compaction.
         let needs_commit =
             shared.quota.gate.wanted_bytes() > 0 && shared.state.uncommitted_bytes() > 0;
+        // `raise_urgency` records the request for a commit. Its result says whether `Flush` must be
+        // woken for it.
         if needs_commit && shared.state.raise_urgency(Urgency::Soon) {
             host.send(Message::Flush(ToFlush::Changed));
         }
@@ -114,6 +116,8 @@ impl QuotaCompaction {
 
         let reading = Reading::take(shared);
         self.live_bytes = self.live_bytes.min(reading.size);
+        // The round is taken out of `self`. It ends here, unless the method that gets it puts it
+        // back.
         let next = match self.round.take() {
             None => self.begin_if_due(shared, reading),
             Some(round) if round.proposed.is_some() => self.await_outcome(shared, round),
@@ -191,6 +195,8 @@ impl QuotaCompaction {
             if self.packing.is_running() {
                 return Ok(None);
             }
+            // `full_at` is updated every time, but the warning is logged only if it was unset. So
+            // repeated surveys of a full database warn only once.
             if self.full_at.replace((round.basis.current, reading.size)).is_none() {
                 tracing::warn!(
                     needed_bytes = self.live_bytes,
@@ -206,6 +212,8 @@ impl QuotaCompaction {
         self.full_at = None;
         let excess = budget.excess_bytes(reading.size);
         let revision = excess.and_then(|bytes| round.survey.revision_freeing(bytes));
+        // The database is far enough below the size at which a compaction starts, or the survey has
+        // sampled no row that a compaction would delete. The round ends without a proposal.
         let Some(revision) = revision else { return Ok(None) };
 
         // The compaction would cancel watchers that are behind, so they get a moment to catch up.
@@ -223,6 +231,7 @@ impl QuotaCompaction {
     }
 
     fn await_outcome(&mut self, shared: &DutiesHandles, mut round: Round) -> Option<Instant> {
+        // `run` calls this only for a round that has a proposal, and such a round has `took` too.
         let (pending, revision, loss) = round.proposed.as_mut()?;
         let now = shared.clock.now();
         match pending.result() {
@@ -233,6 +242,8 @@ impl QuotaCompaction {
             Some(Ok(())) => report(shared, round.basis.compacted, *revision, loss),
             // Another member or a client has already compacted at least this far.
             Some(Err(EtcdError::Compacted)) => {}
+            // Raft has not accepted the proposal, because there is no leader, or the leadership is
+            // changing hands. This is no cause for a warning.
             Some(Err(EtcdError::NoLeader)) => self.back_off(now, Duration::ZERO),
             Some(Err(error)) => {
                 tracing::warn!(%error, "failed to compact the history before the quota");

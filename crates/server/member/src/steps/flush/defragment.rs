@@ -125,9 +125,13 @@ impl Defragment {
     ) -> Result<Option<(Defragmented, Vec<Client>)>, EngineError> {
         let jobs =
             if self.packing.running.is_some() { &mut self.packing } else { &mut self.shrinking };
+        // A job is always running here. The caller has checked `is_due`, and `steps` is set only
+        // while a job runs.
         let Some((position, _)) = &mut jobs.running else { return Ok(None) };
 
         let progress = engine.defragment(position)?;
+        // A blocked job waits for readers to release old pages, so further steps would be useless
+        // for the moment. Like a finished job, it ends the round.
         self.steps = match progress {
             Progress::Made => self.steps.map(|steps| steps + 1),
             Progress::Blocked | Progress::Done | Progress::NoRoomToErase => None,

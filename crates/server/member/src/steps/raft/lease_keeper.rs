@@ -95,7 +95,8 @@ impl LeaseKeeper {
             self.is_batch_wanted = self.may_have_leases;
         }
 
-        // Only one batch may be uncommitted. A request for another batch stays pending until then.
+        // Only one batch may be uncommitted. A request for another batch stays pending until then,
+        // because the condition clears `is_batch_wanted` only if no batch is uncommitted.
         if self.uncommitted.is_some() || !std::mem::take(&mut self.is_batch_wanted) {
             return None;
         }

@@ -36,6 +36,8 @@ impl ReleaseFilter {
             if !has_log_entries {
                 return true;
             }
+            // The release is unknown until this member has heard from the peer. Nothing is withheld
+            // from such a peer.
             let Some(release) = shared.releases.of(NodeId(message.to)) else { return true };
 
             // Raft would resend a dropped append forever. So the entry's index is recorded: `Raft`
@@ -60,6 +62,8 @@ impl ReleaseFilter {
     /// data. Later releases silently drop the v2 data, and if a member with such a release became
     /// the leader, its snapshots would erase the v2 data on other members too.
     pub(super) fn allows_snapshot(&mut self, shared: &RaftHandles, to: NodeId) -> bool {
+        // The follower's release has a v2 store, or is unknown because this member has not heard
+        // from the follower. The snapshot is allowed in both cases.
         let Some(release) = shared.releases.of(to).filter(|it| !it.has_v2()) else { return true };
         if !shared.summary.has_v2_data() {
             return true;

@@ -83,6 +83,7 @@ impl SlowLog {
     /// Records that the write with this number and all earlier ones are durable.
     pub(super) fn ended(&mut self, number: u64, now: Instant) {
         let count = self.pending.partition_point(|write| write.number <= number);
+        // Writes without entries are not in `pending`, so the count is 0 if only such writes ended.
         if count > 0 {
             self.lagged = self.lag(now);
             self.began = self.pending[0].began;

@@ -61,6 +61,8 @@ fn rows_between(changes: &Rows, (from, to): (Revision, Revision)) -> Copied {
     let mut bytes = 0;
     let mut last = None;
     for (key, row) in changes.range(Bucket::Key, &from) {
+        // A row without a value is a deletion by a compaction, and is not an event. The key always
+        // parses, because this member has encoded it.
         let (Some((revision, tombstone)), Some(row)) = (RevKey::parse(&key), row) else { continue };
         if revision.main > to {
             break;

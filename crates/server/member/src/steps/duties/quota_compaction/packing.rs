@@ -44,7 +44,8 @@ impl Packing {
         self.running.is_some()
     }
 
-    /// Returns true once after each packing has ended.
+    /// Returns true once after each packing has ended, and clears `running`. A request that `Flush`
+    /// has dropped without a result counts as ended too.
     pub(super) fn poll_end(&mut self) -> bool {
         self.running.take_if(|running| running.try_recv() != Err(TryRecvError::Empty)).is_some()
     }

@@ -68,6 +68,8 @@ impl Survey {
         let mut rows = Vec::new();
         let mut has_ended = true;
         let scanned = state.view().scan(Bucket::Key, &self.next.to_live(), &mut |key, value| {
+            // Only corruption can make a key or, below, a value unparsable, because loading a
+            // database fails on such rows. The row is left out of the samples.
             let Some((revision, _)) = RevKey::parse(key) else { return ControlFlow::Continue(()) };
             if self.read_bytes >= end {
                 self.next = revision;
