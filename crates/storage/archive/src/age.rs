@@ -91,7 +91,8 @@ impl FromStr for Identities {
 /// Why a file cannot be decrypted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DecryptError {
-    /// It is not encrypted to any of the keys.
+    /// It is not encrypted to any of the keys. A damaged entry for one of the keys in the header
+    /// looks the same, and gives this error too.
     WrongIdentity,
     /// It is malformed, or fails authentication.
     Corrupt,
@@ -121,6 +122,8 @@ impl Identities {
             file.windows(5).position(|bytes| bytes == b"\n--- ").ok_or(DecryptError::Corrupt)?;
         let (header, rest) = file.split_at(end + "\n---".len());
         let (mac, rest) = rest[1..].split_at_checked(MAC_CHARS).ok_or(DecryptError::Corrupt)?;
+        // Even an empty message is encrypted as one chunk with its tag. A file without a payload
+        // was cut off, and would otherwise be accepted as an empty message.
         let rest = rest.strip_prefix(b"\n").and_then(|rest| rest.split_first_chunk::<16>());
         let (nonce, payload) =
             rest.filter(|(_, payload)| !payload.is_empty()).ok_or(DecryptError::Corrupt)?;
@@ -150,7 +153,8 @@ impl Identities {
 
     /// Decrypts the file key from a *stanza*: the two header lines that hold the file key,
     /// encrypted to one recipient. Returns `None` unless one of the secret keys in `self` decrypts
-    /// it.
+    /// it. So the result is also `None` for a malformed stanza, for a stanza of a type other than
+    /// X25519, and for two lines that are not a stanza, since the caller tries every adjacent pair.
     fn unwrap(&self, arguments: &str, body: &str) -> Option<FileKey> {
         let share = BASE64.decode(arguments.strip_prefix("-> X25519 ")?).ok()?;
         self.0.iter().find_map(|secret| {

@@ -50,6 +50,8 @@ fn marks(store: &dyn Store, history: &HistoryId) -> Result<Vec<Mark>, StoreError
     list(store, &format!("{history}/marks"), Mark::parse)
 }
 
+/// Lists a directory, and returns the parsed names in ascending order. Names that do not parse,
+/// such as those of unfinished files, are skipped without an error.
 pub(crate) fn list<T: Ord>(
     store: &dyn Store,
     dir: &str,
@@ -311,6 +313,7 @@ impl History {
                 continue;
             }
 
+            // If no segment continues the base, the range has only the base's own state.
             let index =
                 self.after(base.index).last().map_or(base.index, |(segment, _)| segment.end.index);
             let last = self.mark_at(index);
@@ -363,6 +366,7 @@ fn last_mark<'a>(
     // A mark and a segment may end at the same index. The mark was written after the segment, so
     // the mark is preferred.
     let last = all.max_by_key(|(mark, is_mark)| (mark.index, *is_mark, mark.until_ms));
+    // If the history has no segment or mark up to `index`, the position is all zeros.
     let (last, _) = last.unwrap_or_default();
     Mark { revision, ..last }
 }

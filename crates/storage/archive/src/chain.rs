@@ -23,7 +23,8 @@ const BASES_MAX: usize = 8;
 /// Why the newest entry cannot be restored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Break {
-    /// No base is complete and encrypted to the current keys.
+    /// None of the bases that were examined is complete and known to be encrypted to the current
+    /// keys. A scan examines only the newest few bases, and [`Chain::check`] only its own base.
     #[error("it has no usable base")]
     NoBase,
     /// No segment has the entry with this index.
@@ -70,7 +71,8 @@ pub enum Scanned {
     Pending,
     /// The newest entry can be restored.
     Intact(Chain),
-    /// The newest entry cannot be restored until there is a new base.
+    /// The newest entry cannot be restored until there is a new base, or until the missing entries
+    /// are stored again.
     Broken(Break),
 }
 

@@ -61,7 +61,9 @@ pub struct Skew {
     /// The low 16 bits of the member's ID, with which the IDs of its requests begin.
     #[prost(uint64, tag = "1")]
     pub member: u64,
-    /// By how many milliseconds the clock was behind; negative if it was ahead.
+    /// By how many milliseconds the clock was behind; negative if it was ahead. 0 means that the
+    /// clock was wrong, but that another member has the same low 16 bits, so that the times in
+    /// their entries cannot be corrected.
     #[prost(sint64, tag = "2")]
     pub behind_ms: i64,
 }
@@ -82,7 +84,7 @@ pub struct ArchivedEntry {
 
 impl ArchivedEntry {
     /// Converts an entry of the log. The token and password of a login are removed; they affect no
-    /// row.
+    /// row. An entry that has the field of a login but cannot be decoded is kept unchanged.
     #[must_use]
     pub fn of(Entry { term, entry_type, data, .. }: Entry) -> Self {
         let is_conf_change = entry_type != EntryType::Normal;
@@ -108,11 +110,12 @@ impl ArchivedEntry {
         for bytes in [&index.0.to_be_bytes(), &self.term.to_be_bytes(), &self.data[..]] {
             hash.update(bytes);
         }
+        // A SHA-256 hash has 32 bytes, so the first 8 always exist.
         hash.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 
     /// Returns the member that proposed this entry, as the low 16 bits of its ID (see
-    /// [`Skew::member`]).
+    /// [`Skew::member`]). Returns `None` if the entry is empty or cannot be decoded.
     pub(crate) fn proposer(&self) -> Option<u64> {
         let id = match decode_payload(&self.data).ok()? {
             EntryPayload::Empty => return None,

@@ -29,6 +29,8 @@ impl Digest {
             // A lease's row has its TTL, which each member raises to a minimum that depends on its
             // own election timeout. The rows may differ between members, so only the ID counts.
             Bucket::Lease => &[],
+            // The other buckets are not hashed. They hold the membership, the cluster version,
+            // alarms, the auth settings, the authors of changes, the v2 history and metadata.
             _ => return,
         };
 

@@ -62,6 +62,8 @@ impl DirectoryStore {
 
     fn list_path(&self, dir: &Path) -> io::Result<Vec<String>> {
         match self.disk.list(dir) {
+            // A directory exists only while it has objects, so a missing directory is an empty
+            // listing. A missing root, as on a file system that is not mounted, looks the same.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
             listed => listed,
         }

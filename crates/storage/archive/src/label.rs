@@ -222,7 +222,8 @@ impl Labels {
         })
     }
 
-    /// Returns the labels to add, so that [`Self::addresses`] returns `current`.
+    /// Returns the labels to add, so that [`Self::addresses`] returns `current`. Once the history
+    /// has `ADDRESSES_MAX` address labels, new addresses are left out.
     #[must_use]
     pub fn address_changes(&self, current: &[u64]) -> Vec<Label> {
         // Labels are never deleted: a `Vacated` label cancels the `Address` label with the same
@@ -302,7 +303,8 @@ impl Origin {
         Op::put(bucket, key, self.encode_to_vec())
     }
 
-    /// Decodes the row in a database of `cluster`.
+    /// Decodes the row in a database of `cluster`. Returns `None` if the row is malformed, or if it
+    /// was copied from another cluster.
     #[must_use]
     pub fn parse(row: &[u8], cluster: ClusterId) -> Option<Self> {
         Self::decode(row).ok().filter(|origin| origin.cluster == cluster.0)
