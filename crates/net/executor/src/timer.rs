@@ -41,6 +41,7 @@ impl Timer {
 
     /// Makes the timer fire at `due`, in place of any time that was set before.
     pub fn set(&mut self, due: Instant) {
+        // `replace` stores the new time. The table is updated only if that time has changed.
         if self.due.replace(due) != Some(due) {
             let mut table = self.timers.lock();
             // A task may already wait for this timer, so its waker is carried over.
@@ -156,6 +157,8 @@ impl Timers {
         let now = Instant::now();
         match (table.armed, wanted) {
             (Some(armed), Some(wanted)) if may_stay(armed, wanted, now) => return,
+            // The kernel's timer is unset, too late, or much too early. If `wanted` has passed
+            // already, the subtraction yields zero and the timer fires at once.
             (_, Some(wanted)) => self.kernel.set((wanted - now).min(WAIT_MAX), None),
             (_, None) => self.kernel.clear(),
         }

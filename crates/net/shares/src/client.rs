@@ -31,7 +31,8 @@ tokio::task_local! {
 /// Why a request gets nothing of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
-    /// The known size of the request cannot fit into the memory limit, so a retry would fail too.
+    /// The known size of the request cannot fit into the memory limit, even if all other requests
+    /// finished. A retry fails too, unless the limit rises or the member's own memory use falls.
     TooLarge,
     /// The queue is full of requests that are ahead of this request, or the timeout has passed.
     Busy,
@@ -98,9 +99,10 @@ impl Client {
         Arc::clone(&self.0.sent)
     }
 
-    /// Sets the function that tells how many written bytes are still in the kernel's send buffer.
-    /// A slow reader may take many seconds to drain that buffer. The server writes nothing in that
-    /// time, so without this function the reader would look stalled.
+    /// Sets the function that tells how many written bytes are still in the kernel's send buffer. A
+    /// slow reader may take many seconds to drain that buffer. The server writes nothing in that
+    /// time, so without this function the reader would look stalled. Only the first call has an
+    /// effect.
     pub fn track_unsent(&self, unsent: impl Fn() -> Option<u64> + Send + Sync + 'static) {
         drop(self.0.unsent.set(Box::new(unsent)));
     }
@@ -146,7 +148,8 @@ impl Client {
     /// allocated immediately.
     ///
     /// # Errors
-    /// `RequestTooManyRequests` if this client has used up its share.
+    /// `RequestTooManyRequests` if the amount cannot be granted without waiting, because this
+    /// client has used up its share or too little memory is free.
     pub fn acquire_now(&self, resource: Resource, amount: usize) -> Result<Grant, EtcdError> {
         let grant = self.try_acquire(resource, amount).inspect(Grant::allocated);
         grant.ok_or_else(|| self.reject(resource))
@@ -206,7 +209,8 @@ impl Client {
     /// Waits outside the queue while the demand is too large to be granted. To make room for a
     /// queued request, the member drops unread watch events and disconnects stalled clients, which
     /// is pointless if the request cannot fit anyway. The wait lasts up to 3 s, in case the member
-    /// itself uses the missing memory only briefly.
+    /// itself uses the missing memory only briefly. That wait is not cut short by the demand's
+    /// timeout.
     async fn wait_until_possible(
         &self,
         resource: Resource,
@@ -254,6 +258,7 @@ impl Client {
                 Ok(grant) => return Some(grant.map_err(|_| Rejection::Busy)),
                 Err(_) if Instant::now() >= deadline => break,
                 Err(_) if check % REPORT_CHECKS == 0 => self.report(resource, Outcome::Delayed),
+                // Only the interval has passed, and no report is due.
                 Err(_) => {}
             }
 
@@ -303,6 +308,8 @@ impl Client {
         self.0.disconnect.notify_one();
     }
 
+    /// Returns the written bytes that are still in the kernel's send buffer. Returns `None` if
+    /// [`Client::track_unsent`] was not called, or if the platform cannot tell.
     pub(crate) fn unsent(&self) -> Option<u64> {
         self.0.unsent.get()?()
     }

@@ -130,7 +130,8 @@ pub struct Demand {
     pub existing: usize,
     /// The memory that the request's data uses while it waits.
     pub waiting_bytes: usize,
-    /// How long the request waits before it is rejected.
+    /// How long the request waits in the queue. After that time it asks once more, for only
+    /// `at_least`, and is rejected if that fails too.
     pub timeout: Duration,
 }
 

@@ -145,6 +145,8 @@ impl Memory {
         let mut usage = self.usage.lock();
         let is_outdated = usage.allocated_since >= MEASURE_BYTES
             || usage.measured_at.elapsed() >= MEASURE_INTERVAL;
+        // If a measurement fails, `resident` keeps its value: the last measured size, or the
+        // assumed size if the process was never measured.
         if is_outdated {
             usage.resident = (self.measure)().unwrap_or(usage.resident);
 

@@ -58,6 +58,8 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
     // Unlock first: dropping an undelivered grant locks the pool again.
     drop(pool);
     for (waiter, grant) in served {
+        // `waiter` is always `Some`, because the pool stayed locked between `first` and
+        // `pop_first`. The send fails if the request has stopped waiting since then.
         drop(waiter.map(|waiter| waiter.sender.send(grant)));
     }
 }
@@ -70,7 +72,8 @@ pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
 
     // Slow clients can hold most of the pool for minutes, and `take` may refuse large requests for
     // all that time. So the pool admits one waiting request that fits into free memory, from a
-    // client that holds none of the pool.
+    // client that holds none of the pool. In a pool that is not of memory, `free` is 0, so no
+    // request is admitted this way.
     let resource = pool.resource;
     let free = pool.memory.as_ref().map_or(0, |memory| memory.free(LIGHTEST_LOAD));
     let next = pool

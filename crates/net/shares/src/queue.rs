@@ -107,6 +107,8 @@ impl Queue {
         self.waiters.iter().find(|(_, waiter)| matches(waiter)).map(|(position, _)| *position)
     }
 
+    /// Returns `None` if the request has left the queue already. That is common: every request
+    /// removes itself when its wait ends, even if it was served or rejected before.
     pub(crate) fn remove(&mut self, position: Position) -> Option<Waiter> {
         let waiter = self.waiters.remove(&position)?;
         let id = waiter.client.0.id;

@@ -106,7 +106,8 @@ impl Tracked {
         self.silent_checks = self.silent_checks.saturating_add(1);
 
         // An empty send queue shows that the network is not the bottleneck. If the stream still
-        // does not move, the client is not reading it.
+        // does not move, the client is not reading it. If the size of the queue is unknown
+        // (`None`), this check never counts, and only the whole connection can be found stalled.
         let is_send_queue_empty = unsent == Some(0);
         self.unread_checks = self.unread_checks.saturating_add(u32::from(is_send_queue_empty));
 

@@ -230,7 +230,8 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     };
 
     // Forcing a new cluster and writing the bootstrap entries both append to the log, so they come
-    // before raft is built from the log.
+    // before raft is built from the log. Only an `Existing` member has a cluster to replace. For a
+    // member under repair, `unless_kept` has refused `--force-new-cluster` above.
     if options.force_new_cluster && matches!(found, Found::Existing { .. }) {
         let conf_state = conf_state_of(&replay, snapshot.as_ref());
         let consistent = consistent_index(database.view().as_ref())?;
@@ -392,12 +393,15 @@ fn catch_up_database(
 /// Returns the index of the last entry applied to the database; 0 when the database is empty.
 fn consistent_index(view: &dyn View) -> Result<LogIndex, BootError> {
     let row = view.get(Bucket::Meta, b"consistent_index")?;
+    // A row of the wrong length also counts as 0 here. `Machine::restore` rejects such a row.
     let bytes = row.and_then(|row| <[u8; 8]>::try_from(row.as_ref()).ok());
     Ok(LogIndex(bytes.map_or(0, u64::from_be_bytes)))
 }
 
 /// Returns the cluster configuration at the snapshot from which the log was read.
 fn conf_state_of(replay: &Replay, snapshot: Option<&Snapshot>) -> ConfState {
+    // Snapshot records from before etcd 3.5 have no configuration, so it is taken from the `.snap`
+    // file. A log without any snapshot starts from the empty configuration.
     let recorded = replay.snapshot.conf_state.clone();
     let of_file = || snapshot.map(|snapshot| snapshot.metadata.conf_state.clone());
     recorded.or_else(of_file).unwrap_or_default()

@@ -38,6 +38,7 @@ pub fn register(
     proposals: impl Iterator<Item = Proposal>,
 ) -> Vec<(RequestId, Bytes)> {
     let RaftView { leader, term, .. } = raft.view();
+    // If the sender is closed, its client has stopped waiting, and the write is dropped.
     let wanted = proposals.filter(|proposal| !proposal.sender.is_closed());
     let (_, count_max) = wanted.size_hint();
     let mut accepted = Vec::with_capacity(count_max.unwrap_or(0));
@@ -54,6 +55,7 @@ pub fn register(
         }
     }
 
+    // Without a leader, the loop has rejected every proposal, so `accepted` is empty.
     let Some(leader) = leader else { return accepted };
     waiters.propose(leader, term, waiting);
 

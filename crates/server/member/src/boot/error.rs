@@ -96,6 +96,9 @@ impl BootError {
             Self::Wal(error) => error.is_damage(),
             Self::Io { source, .. } => source.kind() == std::io::ErrorKind::InvalidData,
             Self::Engine(error) => error.is_damage(),
+            // Besides these two errors, this arm gets `InUse`, `UnderRepair`, `Directory` and
+            // `State`, which do not count as damage. That includes a `State` error for a row whose
+            // value cannot be parsed.
             _ => matches!(self, Self::Raft(_) | Self::BadTree { .. }),
         };
         is_damage.then(|| types::with_causes(self))

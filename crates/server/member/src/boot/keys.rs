@@ -36,6 +36,8 @@ impl KeysAhead {
         work: impl FnOnce() -> T,
     ) -> (Self, T) {
         let threads = options.start_threads;
+        // If the directory cannot be listed, it may hold a received database, so nothing is read
+        // ahead in that case either.
         if threads <= 1 || snaps.has_snap_dbs().unwrap_or(true) {
             return (Self::default(), work());
         }

@@ -60,6 +60,7 @@ pub(super) fn open(
 fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<OpenLog>, WalError> {
     let snapshot = match snaps.names()?.last().map(|name| snaps.load(name)) {
         Some(Ok(snapshot)) if !snapshot.data.is_empty() => Some(snapshot),
+        // The newest file is corrupt, cannot be read, or has no v2 tree.
         Some(_) => return Ok(None),
         None => None,
     };
@@ -70,6 +71,9 @@ fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<Op
         // again, and a sync that succeeds after a failed one does not prove that the data is
         // durable.
         Err(error @ WalError::Io { .. }) => return Err(error),
+        // For example, the log has no matching record of this snapshot, is corrupt, or is locked.
+        // `NoSpace` also ends up here, even if it comes from the sync. The caller's search reports
+        // the error if it occurs again.
         Err(_) => return Ok(None),
     };
 

@@ -63,6 +63,8 @@ pub(crate) fn how_to_replace(options: &Options, membership: &Membership, id: Nod
 fn manual_replacement(membership: &Membership, id: NodeId) -> String {
     let (name, urls) = match membership.members.get(&id) {
         Some(member) => (member.name.clone(), member.peer_urls.join(",")),
+        // A member that has just joined is not in its own membership until it has applied the entry
+        // that adds it. The operator then gets placeholders.
         None => ("NAME".to_owned(), "URLS".to_owned()),
     };
     format!(

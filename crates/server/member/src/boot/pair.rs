@@ -40,6 +40,7 @@ fn log_inside(paths: &Paths) -> PathBuf {
 /// another log that may match the database, if there is one.
 pub(super) fn refuse(disk: &dyn Disk, paths: &Paths, why: ContradictionError) -> BootError {
     let inside = log_inside(paths);
+    // An error in looking for the other log is ignored, because it affects only the advice.
     let is_other = inside != paths.wal && Wal::exists(disk, &inside).unwrap_or(false);
     let advice = if is_other {
         let inside = inside.display();
@@ -139,7 +140,8 @@ impl Pair<'_> {
     }
 
     /// Reads the log inside the data directory. Returns `None` if that log is missing, corrupt, or
-    /// the one in use.
+    /// the one in use, and also after any I/O error. The member then starts without comparing the
+    /// two logs.
     fn read_log_inside(&self) -> Option<Replay> {
         let dir = log_inside(self.paths);
         if dir == self.paths.wal || !Wal::exists(self.disk, &dir).ok()? {
@@ -161,7 +163,8 @@ impl Pair<'_> {
         }
 
         // An entry that was not committed may have been replaced later, so a difference in such an
-        // entry proves nothing.
+        // entry proves nothing. If the log in use lacks the entry, it ends before the database
+        // does. That is not reported here, but later, when raft is built from the log.
         let is_committed = self.end <= LogIndex(other.hard_state.commit);
         let in_own_log = self.last_entry(self.log);
         let in_other_log = self.last_entry(other);

@@ -74,6 +74,7 @@ fn store_password_revisions(
 ) -> Result<(), EngineError> {
     let database = UncheckedEngine::open(options.disk.as_ref(), received, options.no_sync)?;
     let passwords = read_passwords(&*database.view(), received)?;
+    // `passwords` is `None` if the received file is corrupt. No rows are written then.
     let missing = passwords.map(|passwords| passwords.missing_rows(before));
     let mut rows = Rows::default();
     missing.into_iter().flatten().for_each(|row| rows.push(row));
@@ -83,7 +84,9 @@ fn store_password_revisions(
 
     // The password rows go into the bucket `etchV2Meta`, and any row there makes `Adoption::look`
     // conclude that etch created the directory. If another etcd implementation created it, the row
-    // that says so must therefore be written together with the password rows.
+    // that says so must therefore be written together with the password rows. If the old database
+    // cannot be read, the directory counts as created by another implementation, so that the error
+    // cannot switch the v2 API on by default.
     let is_adopted = !matches!(Adoption::look(old), Ok(Adoption::Ours));
     rows.push(adoption_op(is_adopted));
     database.commit_and_close(&rows.to_batch())

@@ -49,8 +49,9 @@ pub struct Damaged {
 }
 
 impl Damaged {
-    /// Examines the files after a failed start. Returns `None` if corruption was not the cause, or
-    /// if the log no longer identifies its member.
+    /// Examines the files after a failed start. Returns `None` if the error is not one that a
+    /// repair handles, if the log's files cannot be read, or if the log no longer identifies its
+    /// member.
     #[must_use]
     pub fn examine(options: &Options, error: &BootError) -> Option<Self> {
         // Some errors show that the log has lost entries although all its remaining records are
@@ -64,10 +65,16 @@ impl Damaged {
                 StartError::LogEndsBelowCommit { .. }
                 | StartError::LogEndsBelowConsistentIndex { .. },
             ) => true,
+            // No repair begins after errors that show no corruption, such as I/O errors and locked
+            // files. This arm also gets some errors that `BootError::damage` counts as damage: for
+            // example a missing log, a log that belongs to another database, a gap between entries,
+            // and an unreadable v2 tree.
             _ => return None,
         };
 
         let salvage = Salvage::read(options.disk.as_ref(), &options.paths.wal).ok()?;
+        // The database may be the corrupt file. The repair does not depend on it: without its
+        // members, the caller asks the peers from `--initial-cluster`.
         let database = open_database(options).ok();
         let adoption =
             database.as_ref().and_then(|database| Adoption::look(&*database.view()).ok());
@@ -101,7 +108,8 @@ impl Damaged {
 
         // An earlier repair may be unfinished. The current log is then shorter than the log that
         // the earlier repair discarded. The member may have acknowledged the discarded entries, so
-        // it must keep remembering the last position of that longer log.
+        // it must keep remembering the last position of that longer log. A file with another
+        // identity says nothing about this log, and is ignored.
         let earlier =
             Promises::read(options, FETCHING)?.filter(|earlier| earlier.identity == self.identity);
 

@@ -18,6 +18,8 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
     let mut logged = machine.membership().clone();
     let changes = log.entries.iter().filter(|entry| entry.entry_type == EntryType::ConfChange);
     for entry in changes.filter(|entry| entry.index > machine.membership_index().0) {
+        // A change that fails validation has no effect when it is applied, so it is skipped here
+        // too. A malformed change is also skipped; it stops the member if it is ever applied.
         let change = ConfChange::decode(entry.data.clone()).ok();
         if let Some(change) = change.and_then(|change| logged.validate(&change).ok()) {
             logged.apply(&change);
@@ -27,10 +29,14 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
         }
     }
 
+    // Only a restored or recovered cluster has an origin. A row that cannot be read or decoded, or
+    // that was written for another cluster ID, counts as missing.
     let (bucket, key) = archive::Origin::ROW;
     let row = view.get(bucket, key).ok().flatten();
     let origin = row.and_then(|row| archive::Origin::parse(&row, logged.cluster_id));
 
+    // If no entry has this index, it is the index of the snapshot. It could also lie beyond the end
+    // of the log, but then `Driver::new` fails the start, and the result is not used.
     let last_committed = log.entries.iter().rfind(|entry| entry.index == index);
     let term = last_committed.map_or(log.snapshot.term, |entry| entry.term);
     Stored {
@@ -67,7 +73,8 @@ fn last_write(machine: &Machine, log: &Replay) -> (Term, LogIndex) {
     let last_logged = log.entries.last().map_or(log.snapshot.index, |entry| entry.index);
     if machine.consistent_index().0 > last_logged {
         // The database is ahead of the log, so the term of its last entry is unknown. The member's
-        // current term is an upper bound.
+        // current term is an upper bound. No member starts with this result, because `Driver::new`
+        // refuses such files.
         return (Term(log.hard_state.term), machine.consistent_index());
     }
 

@@ -196,6 +196,8 @@ impl Volume {
                 ..VolumeState::default()
             }),
             Ending::Conflict(conflict) => self.set_conflict(conflict),
+            // Another process runs with the same member ID. This member only waits until the
+            // operator restarts it, so nothing is stored.
             Ending::Copy(_) => Ok(()),
         }
     }

@@ -289,6 +289,9 @@ impl WatchChecks {
                     events.iter().try_for_each(|event| may.read(&event.key, &[]))
                 })
             }
+            // Three cases need no check: the item has no events; users and roles are unchanged
+            // since the stream was opened; or the watcher is revoked, and `delivery` skips its
+            // items.
             _ => Ok(()),
         }
     }

@@ -12,6 +12,8 @@ use crate::{Host, Shared, boot};
 /// starts adding the sender to the cluster.
 pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
     let Hello { from, is_empty, .. } = hello;
+    // Raft has no status before its first run. `applied` is then `None`, which makes `is_applied`
+    // false below, and the commit index is reported as 0.
     let applied = shared.raft.status().map(|status| status.applied);
     let membership = shared.summary.membership();
     let view = shared.raft.view();
@@ -30,6 +32,7 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
         // that the operator has run `member add` for the sender, which then takes that member's ID.
         None
     } else if member.is_some() {
+        // The sender has been added with these peer URLs, and has not started yet.
         Some(Verdict::Admitted(membership.members.values().map(Identity::of).collect()))
     } else {
         // The `Duties` step adds the member. The sender learns the result from a later hello.

@@ -36,7 +36,8 @@ pub fn prepare(
     id: NodeId,
 ) -> Result<Bytes, EtcdError> {
     // Only a leader tracks the progress of members, including its own. So if the status has no
-    // progress for this member, it is not the leader.
+    // progress for this member, it is not the leader. There is no status at all before raft's first
+    // run.
     let status = raft.status().ok_or(EtcdError::NotLeader)?;
     let matched = |id| {
         let (_, progress) = status.progress.iter().find(|(member, _)| *member == id)?;
@@ -50,7 +51,9 @@ pub fn prepare(
     }
 
     // If a learner that is far behind became a voter, it could raise the quorum, but could not
-    // acknowledge new entries until it had caught up.
+    // acknowledge new entries until it had caught up. The status and the membership are copies that
+    // are updated separately, so the status may not list the learner. The learner then counts as
+    // having no entries.
     strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
 
     let is_promote = true;

@@ -17,7 +17,9 @@ use crate::shared::leasing::Attempt;
 use crate::shared::raft_state::logged_leases::LeaseChange;
 
 /// Tries to renew leases, and returns a result for each. Returns `None` if this member does not
-/// lead, or has not applied the first entry of its term.
+/// lead, or has not applied the first entry of its term. Also returns `None` if a quorum had to
+/// confirm this leader and has not done so. The deadlines on this member may have been extended all
+/// the same.
 pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<Vec<Renewal>> {
     let attempt = try_renew(shared, ids)?;
     if attempt.needs_batch {
@@ -68,6 +70,8 @@ fn try_renew(shared: &Shared, ids: &[LeaseId]) -> Option<Attempt> {
 /// Asks a quorum whether this member still leads `term`.
 async fn is_confirmed(shared: &Shared, host: &dyn Host, term: Term) -> bool {
     let (sender, confirmed) = oneshot::channel();
+    // If too many reads are waiting or the member has stopped, `role_check` returns no ID and has
+    // sent an error to `confirmed`. Raft then gets an empty list.
     host.send(Input::ReadIndex(shared.waiters.role_check(sender).into_iter().collect()).into());
     confirmed.await == Ok(Ok(())) && shared.raft.view().led_term() == Some(term)
 }

@@ -44,6 +44,8 @@ impl WatchStream {
         match created {
             Ok(Created { id, compacted }) => {
                 self.queue.push(WatchItem::Created { id, revision: start.current });
+                // If the watcher asks for revisions that are compacted already, the client is told
+                // that the watcher was created, and then that it has ended.
                 if let Some(compact_revision) = compacted {
                     self.queue.push(WatchItem::Compacted { id, compact_revision });
                 }
@@ -103,11 +105,14 @@ impl WatchStream {
             told = published.wait_for(|published| *published >= target) => told.is_ok(),
             _ = closing.wait_for(|closing| *closing) => false,
         };
+        // The wait fails if the member is ending its streams. The client then gets no response.
         if !is_told {
             return;
         }
 
         let table = self.hub().lock_table();
+        // No response is sent, now or later, if the stream has no watchers, or if one of them is
+        // behind, has ended or starts at a future revision.
         if let Some(revision) = table.watchers.progress_of(self.id) {
             self.queue.push(WatchItem::Progress { id: None, revision });
         }
@@ -124,6 +129,7 @@ impl WatchStream {
     /// Like [`Self::next_within_budget`], for a reader that has no memory budget and accepts
     /// responses of any size.
     pub async fn next(&self) -> Vec<WatchItem> {
+        // The default is never used: the call fails only if `is_reserved` is false.
         self.next_within_budget(true).await.map(|(items, _)| items).unwrap_or_default()
     }
 
@@ -173,7 +179,8 @@ impl WatchStream {
         self.hub().lock_table().watchers.is_catching_up(self.id)
     }
 
-    /// Sets the function that is called when watchers fall behind for lack of memory.
+    /// Sets the function that is called when watchers fall behind for lack of memory. Only the
+    /// first call has an effect.
     pub fn on_held_back(&self, report: impl Fn() + Send + Sync + 'static) {
         drop(self.queue.on_held_back.set(Box::new(report)));
     }

@@ -64,13 +64,15 @@ impl Applicants {
         let position = all.iter().position(|applicant| applicant.is_due)?;
 
         // The applicant moves to the back, so that it cannot starve the others by asking often.
+        // `remove` cannot fail, because `position` was found under the same lock.
         let applicant = Applicant { is_due: false, ..all.remove(position)? };
         all.push_back(applicant.clone());
         Some(applicant)
     }
 
     /// Records the result of an attempt to add the applicant `id`. `obstacle` says why the attempt
-    /// failed, and is returned to the applicant's next request.
+    /// failed, and is returned to the applicant's next request. Does nothing if the applicant has
+    /// been forgotten during the attempt (see [`IDLE_TIMEOUT`]).
     pub(crate) fn report(
         &self,
         id: NodeId,

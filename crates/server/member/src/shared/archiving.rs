@@ -197,6 +197,7 @@ impl Archiving {
     /// # Errors
     /// The store failed.
     pub fn check_rivals(&self, store: &dyn archive::Store) -> Result<(), StoreError> {
+        // There is no history while this member is not the writer, or has not chosen a history yet.
         let Some(own) = self.status.lock().history else { return Ok(()) };
         let rivals = archive::rivals(store, own)?;
         self.note_rivals(own, rivals);
@@ -208,7 +209,8 @@ impl Archiving {
     /// returned channel closes if this member stops writing the archive.
     ///
     /// # Errors
-    /// This member writes no history, or 64 requests are waiting.
+    /// Archiving has stopped after a panic, this member writes no history, or 64 requests are
+    /// waiting.
     pub fn request_base(
         &self,
     ) -> Result<oneshot::Receiver<Result<BaseId, StoreError>>, &'static str> {
@@ -279,6 +281,7 @@ impl Archiving {
                 tracing::warn!(%error, "failed to write the archive; trying again")
             }
             (Some(_), None) => tracing::info!("the archive works again"),
+            // The work is still failing, or still succeeding.
             _ => {}
         }
         status.errors[work as usize] = error;
@@ -300,6 +303,7 @@ impl Archiving {
     pub(crate) fn note_safe(&self, mark: Mark, asked_at: Instant) {
         let mut status = self.status.lock();
         status.safe = Some((mark, asked_at));
+        // A restorable state ends any break that `note_break` has recorded, so `take` clears it.
         if status.broken.take().is_some() {
             tracing::info!("the archive is repaired");
         }

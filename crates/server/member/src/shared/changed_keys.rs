@@ -76,6 +76,8 @@ impl ChangedKeys {
                 .any(|(from, to)| store.is_deleting_between(delete.revision, from, to.as_deref()))
         });
 
+        // If `is_everything` is set already, it is set again to drop the changes that were just
+        // queued. The feed gets them anyway when it reads all its keys.
         if loses_keys || queue.news.is_everything || queue.bytes > QUEUED_MAX_BYTES {
             drop(queue);
             self.everything_changed();

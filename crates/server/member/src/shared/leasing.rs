@@ -117,7 +117,7 @@ impl Leasing {
                     // This leader may not have proposed the checkpoint (a logged remaining TTL)
                     // itself: a former leader that runs Go's etcd may have forwarded the proposal.
                     // So every applied checkpoint is recorded, and the lease's next renewal clears
-                    // it.
+                    // it. A remaining time of 0 means that the entry clears the checkpoint.
                     if remaining_seconds > 0 {
                         self.as_leader(|leading, _| leading.checkpoints.recorded(id));
                     }
@@ -133,7 +133,8 @@ impl Leasing {
     }
 
     /// Extends the leases that have not expired. A lease is extended even if its result is
-    /// `Undecided`; only the confirmation to the client has to wait.
+    /// `Undecided`; only the confirmation to the client has to wait. Returns `None` unless this
+    /// member leads and has applied the first entry of its term.
     pub(crate) fn renew(&self, ids: &[LeaseId]) -> Option<Attempt> {
         self.as_leader(|leading, now_ms| {
             let mut needs_batch = false;
@@ -141,6 +142,8 @@ impl Leasing {
                 // The log may have a checkpoint with the remaining TTL of this lease. The next
                 // leader would continue from that TTL, and let the renewed lease expire too early.
                 // So the renewal is confirmed only after a log entry has cleared the checkpoint.
+                // The guard has side effects: `renewed` cancels the lease's next scheduled
+                // checkpoint, and asks for the clearing if one is needed.
                 Renewal::Renewed(_) if !leading.checkpoints.renewed(*id) => {
                     needs_batch = true;
                     Renewal::Undecided
@@ -158,8 +161,8 @@ impl Leasing {
         self.as_leader(|leading, now_ms| leading.deadlines.remaining_seconds(now_ms, id))?
     }
 
-    /// Returns all leases with their expiry times; `None` when this member does not lead and so has
-    /// no deadlines.
+    /// Returns all leases with their expiry times; `None` when this member has no deadlines,
+    /// because it does not lead or has not applied the first entry of its term.
     pub fn expiries(&self) -> Option<Vec<(u64, LeaseId)>> {
         self.as_leader(|leading, _| leading.deadlines.expiries())
     }

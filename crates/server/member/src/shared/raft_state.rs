@@ -122,7 +122,8 @@ impl RaftState {
         self.details.lock().leader_elected
     }
 
-    /// Returns the number of leader changes within `window` before `now`.
+    /// Returns the number of leader changes within `window` before `now`. Only the latest 1,000
+    /// changes are counted.
     pub fn leader_changes(&self, now: Instant, window: Duration) -> usize {
         self.details.lock().leader_changes.partition_point(|at| *at + window > now)
     }
@@ -181,7 +182,8 @@ impl RaftState {
         let mut details = self.details.lock();
         let now = clock.now();
 
-        // The first leader that this member sees is not a change.
+        // The first leader that this member sees is not a change. `replace` stores the time of this
+        // election in either case.
         if details.leader_elected.replace(now).is_some() {
             details.leader_changes.push_front(now);
             details.leader_changes.truncate(LEADER_CHANGES_MAX);

@@ -154,7 +154,8 @@ impl State {
     }
 
     /// Returns where the cluster's data came from, if the cluster was restored from a backup or
-    /// recovered from a data directory. Reads the database.
+    /// recovered from a data directory. Reads the database. A read error also yields `None`, and so
+    /// does a row that is malformed or was written for another ID than `cluster`.
     pub fn origin(&self, cluster: types::ClusterId) -> Option<archive::Origin> {
         let (bucket, key) = archive::Origin::ROW;
         archive::Origin::parse(&self.view().get(bucket, key).ok()??, cluster)
@@ -162,7 +163,7 @@ impl State {
 
     /// Returns the log positions at which the term rises by more than one, as recorded in the
     /// database. Members compare these positions to tell whether their logs have diverged. The list
-    /// is empty if the database cannot be read.
+    /// is empty if the database cannot be read, or if its record of them is missing or outdated.
     pub(crate) fn term_jumps(&self) -> types::TermJumps {
         let source = super::history::ViewSource { view: &*self.view(), threads: 1 };
         apply::read_term_jumps(&source).unwrap_or_default()
@@ -305,6 +306,8 @@ impl History for State {
         let key = revision.to_live();
         let change = self.blocking_read().overlay.get(Bucket::Key, &key);
         match change {
+            // The overlay is newer than the database. Its `change` is `None` if a compaction has
+            // deleted the row, even though the database may still have it.
             Some(change) => Ok(change),
             None => self.view().get(Bucket::Key, &key).map_err(|error| read_error(&error)),
         }

@@ -298,6 +298,7 @@ impl Stats {
                 self.deletes.add(applied.revoked_keys);
                 self.txns.add(u64::from(applied.revoked_keys > 1));
             }
+            // Failed requests, v2 requests, other v3 requests and entries without a reply.
             _ => {}
         }
     }

@@ -132,13 +132,18 @@ impl Step for Apply {
             Some(Waiting::Database(snapshot, receipt, Some(view))) => {
                 self.install(*snapshot, receipt, view, host)?
             }
+            // The awaited message has not arrived. `Waiting::Room` always ends up here, because
+            // `receive` ends that wait.
             Some(waiting) => self.waiting = Some(waiting),
         }
 
         let has_job = self.waiting.is_none() && !self.jobs.is_empty();
         Ok(match &self.large_deletes {
+            // No job can run now, so the next work is the next step of a large delete.
             Some(delete) if !has_job || delete.blocks_jobs => Next::At(delete.step_at),
+            // A job can run, whether or not a large delete is unfinished.
             _ if has_job => Next::Again,
+            // There is no large delete, and the queue is empty or waits for another step.
             _ => Next::Idle,
         })
     }
@@ -190,6 +195,8 @@ impl Apply {
     }
 
     fn next_job(&mut self, host: &dyn Host) -> Result<(), FatalError> {
+        // The call also stores its result in `blocks_jobs`, from which `run` decides when to run
+        // again.
         if self.must_wait_for_delete() {
             return Ok(());
         }
@@ -284,7 +291,10 @@ impl Apply {
             let mut started = began;
             for entry in entries {
                 // Readers wait for the state lock, so no further entry is applied once the lock has
-                // been held for `CHUNK_TIME`.
+                // been held for `CHUNK_TIME`. The chunk also ends at a put whose key still needs a
+                // tombstone from an unfinished large delete (`can_apply`). The first entry always
+                // passes: it is a normal entry, and the caller has written the tombstones that it
+                // needs.
                 let is_late = started - began > CHUNK_TIME;
                 if entry.entry_type != EntryType::Normal || is_late || !machine.can_apply(entry) {
                     break;
@@ -422,6 +432,8 @@ impl Apply {
             let published = self.shared.state.read();
             let store = published.machine.v2();
             let oldest = published.machine.v2_events().first();
+            // Only the simulation turns the cache off, which makes watchers read past events from
+            // their rows.
             let is_cached = self.shared.tuning.caches_v2_events;
             let store = if is_cached { store } else { &store.clone().without_history() };
 

@@ -32,6 +32,7 @@ pub(super) fn list(
             return Ok(response);
         }
 
+        // `after` is not negative, because `respond` has answered such requests.
         let after = request.after.cast_unsigned();
         let last = kept.complete.cast_unsigned().min(after + limits::V2_HISTORY_CHUNK_EVENTS);
         (kept, EventRows::pin(overlay, state.view(), after + 1..last + 1), last)

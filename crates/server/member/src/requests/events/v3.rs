@@ -26,6 +26,8 @@ pub(super) fn list(
     request: &EventsRequest,
     is_wanted: Filter<'_>,
 ) -> Result<EventsResponse, HistoryError> {
+    // `after` comes from the client and is not checked yet. If it is negative or too high,
+    // `respond` answers below, and `from` is not used.
     let from = RevKey::new(Revision(request.after.max(0).saturating_add(1)), 0).to_live();
 
     // The rows that are not in the database yet are copied under the state lock. The scan runs

@@ -106,7 +106,8 @@ impl Queue {
                 break;
             }
 
-            // Entries before `first` are not needed any more, and are dropped.
+            // Entries before `first` are not needed any more, and are dropped. `pop_front` cannot
+            // fail, because the loop condition has just seen this entry.
             let Some(entry) = waiting.entries.pop_front() else { break };
             waiting.bytes -= size(&entry);
             if index >= first {

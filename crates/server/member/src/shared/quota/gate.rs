@@ -140,7 +140,9 @@ impl Turn<'_> {
         let reservation = self.gate.reserve(self.bytes, sizes, limit)?;
 
         // The delay is proportional to the size: a write that takes 1 % of the reserve delays the
-        // next one by 1 % of `RESERVE_TIME`, which is 300 ms.
+        // next one by 1 % of `RESERVE_TIME`, which is 300 ms. The reserve can be empty, for example
+        // while half-empty pages are being rewritten and `hold_bytes` equals the quota. `max(1)`
+        // then prevents a division by zero.
         let reserve_bytes =
             quota_bytes.saturating_sub(self.gate.hold_bytes.load(Ordering::Relaxed));
         let nanos =

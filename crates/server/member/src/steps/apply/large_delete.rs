@@ -75,6 +75,8 @@ impl Apply {
         while keys < self.settings.store.keys_at_once.max(1)
             && let Some(deleted) = self.delete_step(None, host)
         {
+            // A step deletes no key if all keys that it visits have tombstones already. It has
+            // taken time nevertheless, so it counts as one key.
             keys += deleted.max(1);
         }
     }
@@ -95,7 +97,8 @@ impl Apply {
         }
     }
 
-    /// Runs [`apply::Machine::delete_step`], and returns the number of deleted keys.
+    /// Runs [`apply::Machine::delete_step`], and returns the number of deleted keys. Returns `None`
+    /// if no delete is unfinished, or if no unfinished delete covers `key`.
     fn delete_step(&mut self, key: Option<&Bytes>, host: &dyn Host) -> Option<usize> {
         let shared = &self.shared;
         let deletes = self.large_deletes.as_mut()?;
@@ -141,7 +144,8 @@ impl Apply {
         deleted
     }
 
-    /// Whether the next job must wait for more steps of the large deletes.
+    /// Whether the next job must wait for more steps of the large deletes. Also stores the result
+    /// in [`LargeDeletes::blocks_jobs`].
     pub(super) fn must_wait_for_delete(&mut self) -> bool {
         let Some(deletes) = &mut self.large_deletes else { return false };
 
@@ -154,6 +158,8 @@ impl Apply {
         deletes.blocks_jobs = match self.jobs.front() {
             Some(ApplyJob::Entries(..)) => is_full || deletes.events.len() >= DELETES_MAX,
             Some(ApplyJob::CompactRows(..)) => is_full,
+            // A snapshot replaces the store. The deletes could never finish after that, and the
+            // watch events behind them would be held back forever.
             Some(ApplyJob::Install(..)) => true,
             Some(ApplyJob::CompactFinish(..) | ApplyJob::V2Watch(_)) | None => false,
         };

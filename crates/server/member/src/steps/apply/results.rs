@@ -29,6 +29,7 @@ impl Apply {
     /// Delivers the results of applied entries to clients, watchers and other steps. `urgent` means
     /// that raft is waiting for these entries to be applied, and must be woken at once.
     pub(super) fn pass_on_results(&mut self, results: Vec<Applied>, urgent: bool, host: &dyn Host) {
+        // `results` is never empty, because both callers apply at least one entry.
         let Some(last) = results.last().map(|applied| applied.index) else { return };
         self.shared.state.set_applied(last);
 
@@ -94,6 +95,8 @@ impl Apply {
     }
 
     pub(super) fn begin_snapshot_if_due(&mut self, applied: LogIndex, host: &dyn Host) {
+        // If `begin` returns true, it has recorded the snapshot as running, and no other snapshot
+        // begins until `ToApply::SnapshotSaved` arrives.
         if self.snapshots.begin(applied, self.shared.raft.log_bytes()) {
             host.send(CaptureFor::SnapFile.into());
         }
@@ -108,6 +111,9 @@ impl Apply {
     #[inline]
     fn protect_unread(&self, reply: &Reply) -> Option<Box<OpenRevision>> {
         let Reply::V3(Ok(Response::Unread(unread))) = reply else { return None };
+        // `open` fails if too many reads are registered. The write has happened, so the reply is
+        // delivered without protection. If a compaction then deletes its rows, the client gets
+        // `Timeout`, and never an incomplete reply.
         self.shared.readers.open(unread.oldest_revision()).ok().map(Box::new)
     }
 
