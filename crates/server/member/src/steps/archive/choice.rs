@@ -92,6 +92,8 @@ impl Chooser {
     /// Records, in memory and on disk, that `history` was archived from the same log as this member
     /// has.
     pub(super) fn remember(&mut self, history: HistoryId) {
+        // The field is always updated, but the file is written only if the history has changed. So
+        // a failed write is not repeated for the same history.
         if self.bookmark.replace(history) != Some(history)
             && let Err(error) = bookmark::write(&self.shared.options, history)
         {
@@ -147,7 +149,8 @@ impl Chooser {
             ours.max_by_key(|it| (it.last_index(), is_here(it), self.has_same_keys(it), it.id));
 
         // If the operator forgets `--archive-recipient`, this member must not add plaintext to an
-        // archive that was encrypted.
+        // archive that was encrypted. If no history is proven to have this log, the most likely
+        // candidate, which `survey` puts first, shows whether the archive is encrypted.
         let predecessor = furthest.or(candidates.first());
         if !self.options.sealer.encrypts() && predecessor.is_some_and(|it| !self.has_same_keys(it))
         {
@@ -161,6 +164,8 @@ impl Chooser {
         };
         let mut choice = match furthest {
             Some(candidate) if can_continue(candidate) => self.resume(candidate, goal),
+            // No history is proven to have this log, or the furthest one was written at other
+            // addresses, has other keys, or ends before an entry that the log has lost.
             _ => self.begin(log, goal),
         };
 
@@ -188,7 +193,9 @@ impl Chooser {
                 // If several histories compete, the operator picks one with
                 // `etcdutl archive choose`, which records the decision in labels. The older history
                 // will be deleted with its labels after `--archive-retention`. To preserve the
-                // decision, the history that follows it gets a copy of the label.
+                // decision, the history that follows it gets a copy of the label. `Superseded` is
+                // not copied, because a history with that label counts as rejected once it is
+                // written to.
                 let followed = candidates.iter().find(|it| it.id == id);
                 if let Some((_, label)) = followed.and_then(|it| it.labels.last_choice())
                     && furthest.is_none_or(|it| it.id == id)
@@ -212,6 +219,8 @@ impl Chooser {
 
     /// Labels the current history with the addresses of members that have joined or left.
     pub(super) fn store_addresses(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        // The writer sets `own` before it begins to append, so neither early return is taken. The
+        // field is matched twice only because `addresses` needs to borrow all of `self`.
         let Some((_, labels)) = &self.own else { return Ok(()) };
         let new = labels.address_changes(&self.addresses());
 
@@ -229,6 +238,7 @@ impl Chooser {
         let mut members = self.shared.state.read().machine.membership().members.clone();
         if let Some(own) = members.get_mut(&self.shared.local) {
             own.client_urls.clone_from(&self.options.client_urls);
+            // The list is empty if `--initial-advertise-peer-urls` was not given.
             if !self.options.peer_urls.is_empty() {
                 own.peer_urls.clone_from(&self.options.peer_urls);
             }
@@ -283,6 +293,7 @@ impl Chooser {
             return Owner::Foreign;
         }
 
+        // A history without a segment has no entry to compare.
         candidate.tail.last.map_or(Owner::Unknown, |last| log.owner_of(&last, goal))
     }
 
@@ -334,6 +345,7 @@ impl Chooser {
     fn has_same_keys(&self, candidate: &Candidate) -> bool {
         match candidate.labels.keys() {
             Some((fingerprint, _)) => fingerprint == self.options.sealer.fingerprint(),
+            // etch 0.3 wrote no labels, so the names show only whether the history is encrypted.
             None => candidate.tail.is_encrypted == self.options.sealer.encrypts(),
         }
     }
@@ -356,6 +368,7 @@ impl Chooser {
             Some((own, labels)) if own == id => {
                 labels.0.iter().for_each(|label| choice.add(*label))
             }
+            // This process has written no history yet, or has last written another history.
             _ => tracing::info!(history = %id, index = end.index.0, "continuing the archive"),
         }
 
@@ -382,7 +395,8 @@ impl Chooser {
         // To continue this history later, a member must find the last entry of the history's last
         // segment in its own log. If the history began at the current index, it would have no
         // segment until the next write. So it begins just before the newest request that is already
-        // in the log, and that request becomes its first segment right away.
+        // in the log, and that request becomes its first segment right away. If none of the last
+        // few entries is a readable request, the history begins at the current index after all.
         let index = log.newest_request(goal).map_or(goal.index, |first| LogIndex(first.0 - 1));
 
         let forced = self.forced_at.map(|index| Label::Recovered(self.cluster, index));
