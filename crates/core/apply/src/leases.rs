@@ -31,7 +31,8 @@ impl Machine {
     ) -> V3Result {
         self.alarms.check_write(lease_cost)?;
 
-        // As with a put, exceeding the quota changes only the reply: the lease is granted anyway.
+        // An alarm that is already raised has refused the grant above. Without an alarm, exceeding
+        // the quota changes only the reply, as with a put: the lease is granted anyway.
         let over_quota = self.is_over_quota(lease_cost());
         let id = LeaseId(request.id);
         let ttl =

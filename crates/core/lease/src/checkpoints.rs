@@ -203,7 +203,8 @@ impl Checkpoints {
         for (id, ttl_seconds) in due {
             self.schedule(now_ms, id, ttl_seconds, FURTHER_DIVISOR);
 
-            // A lease with less than a second left is about to expire, and gets no checkpoint.
+            // A lease that has expired, or has less than a second left, gets no checkpoint. Nor
+            // does a lease that `deadlines` does not know.
             if let Some(remaining @ 1..) = deadlines.remaining_seconds(now_ms, id) {
                 // If a renewal were confirmed while this checkpoint is on its way through the log,
                 // the next leader would apply the checkpoint and expire the lease early. So the

@@ -159,6 +159,8 @@ impl Deadlines {
             && look_ms <= now_ms
         {
             self.agenda.pop_first();
+            // The lease is always found, because `put` and `revoked` change `agenda` and `leases`
+            // together.
             if let Some(deadline) = self.leases.get_mut(&id) {
                 // The revoke may get lost, so the lease stays in the agenda until it is revoked.
                 deadline.look_ms = now_ms.saturating_add(RETRY_MS);

@@ -68,6 +68,8 @@ impl Revokes {
             }
 
             let id = self.queued.pop_front()?;
+            // `insert` marks the revoke as in progress. It always returns true here, because
+            // `check` queues no lease that is already queued or in progress.
             if deadlines.has_expired(now_ms, id) && self.in_flight.insert(id) {
                 return Some(id);
             }

@@ -108,7 +108,8 @@ impl Release {
     /// because a malformed entry stops every member, whichever release it runs.
     #[must_use]
     pub fn can_apply(self, entry: &Entry) -> bool {
-        // `go` is `None` for etch, which passes both version checks below.
+        // `go` is `None` for etch, which passes both version checks below. A version that cannot be
+        // parsed passes them too.
         let go = self.go_minor();
         let supports = |version: &str| {
             go.zip(ClusterVersion::parse(version)).is_none_or(|(own, wanted)| wanted <= own)
@@ -166,6 +167,7 @@ fn is_about_cluster(request: &V2Request) -> bool {
 #[must_use]
 pub fn announced_version(own: &str, cluster: Option<ClusterVersion>) -> String {
     match cluster.filter(|cluster| Some(*cluster) > ClusterVersion::parse(own)) {
+        // The cluster version is not known yet, or is not above `own`.
         None => own.to_owned(),
         // Clients also look at the patch number to decide which features to use. So the member
         // reports the patch release of etcd whose behaviour etch reproduces, instead of `.0`.

@@ -301,6 +301,8 @@ impl V2Watchers {
         let notice = Arc::new(V2Notice::new(event));
         for delivery in deliveries {
             let id = delivery.watcher;
+            // One event can yield two deliveries for a watcher (see `Hub::notify`). If the watcher
+            // had no room for the first, it was removed below, and has no line for the second.
             let Some(line) = self.lines.get(&id) else { continue };
 
             let has_room = line.has_room(position);
@@ -323,7 +325,8 @@ impl V2Watchers {
     /// `overlay` and `view` belong to the state after the replacement.
     ///
     /// # Errors
-    /// The rows of the skipped events cannot be read.
+    /// The rows of the skipped events cannot be read, or one of them is malformed. The watchers
+    /// that may have missed an event are then not disconnected here.
     pub fn jumped(
         &mut self,
         (earlier, now): (&Store, &Store),

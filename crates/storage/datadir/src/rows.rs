@@ -47,6 +47,8 @@ impl Rows {
         ))
     }
 
+    /// Reads a row that holds a big-endian number. Returns 0 if the row is missing, and also if it
+    /// does not have exactly 8 bytes.
     fn number(&self, bucket: Bucket, key: &[u8]) -> Result<u64, BackupError> {
         let row = self.0.get(bucket.name(), key)?;
         Ok(row.and_then(|row| row.as_ref().try_into().ok()).map_or(0, u64::from_be_bytes))
@@ -83,7 +85,8 @@ impl Rows {
         Ok(newest)
     }
 
-    /// Returns the lowest stored revision that is at least `revision`.
+    /// Returns the lowest stored revision that is at least `revision`. `None` if there is no row
+    /// from there on, and also if the key of the first such row is malformed.
     fn first_from(&self, revision: Revision) -> Result<Option<Revision>, BackupError> {
         let mut first = None;
         let from = RevKey::new(revision, 0).to_live();
@@ -94,6 +97,8 @@ impl Rows {
         Ok(first)
     }
 
+    /// Reads the revision of a compaction from the row `key` of the bucket `meta`. `None` if the
+    /// row is missing, as it is before the first compaction, or malformed.
     fn compacted(&self, key: &[u8]) -> Result<Option<Revision>, BackupError> {
         let row = self.0.get(Bucket::Meta.name(), key)?;
         Ok(row.and_then(|row| RevKey::parse(&row)).map(|(revision, _)| revision.main))
@@ -218,7 +223,8 @@ impl Rows {
 /// hash to check that they have the same keys.
 ///
 /// # Errors
-/// Fails if the file is not a database, or if the revision is compacted or in the future.
+/// Fails if the file cannot be read or is not a database, or if the revision is compacted or in the
+/// future.
 pub fn hash_kv(path: &Path, revision: Revision) -> Result<HashReply, BackupError> {
     std::fs::metadata(path).map_err(BackupError::io("stat", path))?;
     let rows = Rows::open(&OsDisk, path)?;

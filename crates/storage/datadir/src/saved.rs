@@ -51,10 +51,11 @@ impl Saved {
 
     /// Returns the v2 node at `user_path`, followed by all nodes under it, including hidden nodes.
     /// `user_path` and the returned paths are as clients see them, without the internal prefix
-    /// `/1`. `None` if the file has no v2 tree.
+    /// `/1`. `None` if the file has no v2 tree, or if its tree is outdated because Go's etcd has
+    /// written to the database since.
     ///
     /// # Errors
-    /// The file cannot be read.
+    /// The file cannot be read, or its v2 rows are corrupt.
     pub fn v2_nodes(&self, user_path: &str) -> Result<Option<Vec<NodeView>>, BackupError> {
         let Some(tree) = crate::tree::of_rows(&self.rows)? else { return Ok(None) };
 
@@ -82,6 +83,7 @@ impl Saved {
     /// # Errors
     /// The file cannot be read.
     pub fn moment(&self, unix_ms: u64) -> Result<MomentResponse, BackupError> {
+        // A key space that was never compacted has a negative compacted revision, so 0 is used.
         let [oldest, newest] = [self.store.compacted_revision(), self.revision()]
             .map(|revision| revision.0.max(0).cast_unsigned());
         let empty_revision = 1;

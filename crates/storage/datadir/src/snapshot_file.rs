@@ -37,6 +37,8 @@ pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(
 pub(crate) fn check_hash(disk: &dyn Disk, path: &Path) -> Result<(), BackupError> {
     let read = disk.open(path, OpenMode::Read).and_then(|file| {
         let length = file.len()?;
+        // Only the length shows whether there is a checksum. So besides a plain database, a
+        // snapshot file that has lost its end usually passes here unchecked.
         if !crate::restore::has_hash(length) {
             return Ok(None);
         }
@@ -51,6 +53,7 @@ pub(crate) fn check_hash(disk: &dyn Disk, path: &Path) -> Result<(), BackupError
         Some((expected, found)) if expected != found => {
             Err(BackupError::WrongHash { expected, found })
         }
+        // The checksum matches, or the file has none.
         _ => Ok(()),
     }
 }
@@ -59,6 +62,7 @@ fn hash(file: &dyn BlockFile, length: u64) -> std::io::Result<[u8; 32]> {
     let mut sum = digest::Context::new(&SHA256);
     let mut buffer = vec![0; CHUNK_BYTES];
     for offset in (0..length).step_by(CHUNK_BYTES) {
+        // A remainder that does not fit into `usize` is longer than a chunk.
         let size = usize::try_from(length - offset).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
         let chunk = &mut buffer[..size];
         file.read_exact_at(offset, chunk)?;
@@ -96,7 +100,8 @@ impl SnapshotSummary {
     /// Reads and summarizes a whole snapshot file.
     ///
     /// # Errors
-    /// Fails if the file is missing or is not a database.
+    /// Fails if the file cannot be read or is not a database. The checksum at the end of the file
+    /// is not verified.
     pub fn read(path: &Path) -> Result<Self, BackupError> {
         Self::require_file(path)?;
         let view = UnlockedReader::open(&OsDisk, path)?.view();

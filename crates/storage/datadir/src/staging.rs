@@ -58,6 +58,9 @@ impl Part {
     fn new(disk: &dyn Disk, dir: &Path) -> Self {
         // A trailing slash would turn the suffix into a separate path component.
         let finished: PathBuf = dir.components().collect();
+        // The lookup fails if, for example, a parent is a file or may not be searched. The
+        // directory then counts as missing. Creating the temporary directory beside it fails for
+        // the same reason, and reports the error.
         let exists = disk.exists(&finished).unwrap_or(false);
         let mut unfinished = finished.clone().into_os_string();
         unfinished.push(format!("{}{UNFINISHED}", if exists { '/' } else { '.' }));
@@ -92,7 +95,8 @@ impl StagedDirectory {
         }
 
         // Remember which parent directories will be new: `finish` must make their directory entries
-        // durable, and `discard` must not remove a directory that existed before.
+        // durable, and `discard` must not remove a directory that existed before. For that reason,
+        // a directory that cannot be looked up counts as existing.
         let is_missing =
             |dir: &&Path| !dir.as_os_str().is_empty() && !disk.exists(dir).unwrap_or(true);
         let above = parts.iter().flat_map(|part| part.finished.ancestors().skip(1));
@@ -116,6 +120,8 @@ impl StagedDirectory {
     ) -> Result<Self, BackupError> {
         let staged = Self::plan(disk, data_dir, wal_dir);
 
+        // A directory that cannot be listed may hold data. So it gets the same error as a directory
+        // that is not empty, here and for the log directory below.
         let names = staged.contents(&staged.data_dir);
         if !names.is_ok_and(|names| names.iter().all(|name| staged.is_left_by_auto(name))) {
             return Err(BackupError::NotEmpty { path: staged.data_dir });
@@ -183,7 +189,7 @@ impl StagedDirectory {
     }
 
     /// Renames the staged files and directories to their final names, and removes the temporary
-    /// directories.
+    /// directories. If a step fails, it also tries to remove what it has already renamed.
     pub(crate) fn finish(&self) -> Result<(), BackupError> {
         let mut named = Vec::new();
         let finished = self.remove_auto_state().and_then(|()| {

@@ -101,6 +101,8 @@ pub fn migrate(
         hide_harmful_entries(&source, past, applied, target)
     });
     match prepared {
+        // The first failed check has ended the preparation, so no snapshot was written. The log
+        // may then still have entries that the target release cannot apply.
         Err(BackupError::Migration(_)) if is_forced => {}
         prepared => prepared?,
     }
@@ -131,8 +133,9 @@ fn detect(rows: &Rows) -> Result<ClusterVersion, BackupError> {
         return Ok(version);
     }
 
-    // A database without the row `storageVersion` is from a release before 3.6. etcd 3.5 stores the
-    // term of the last applied entry, and etcd 3.4 does not.
+    // A database without the row `storageVersion` is from a release before 3.6, and a malformed row
+    // is treated like a missing row. etcd 3.5 stores the term of the last applied entry, and etcd
+    // 3.4 does not.
     match rows.position()? {
         (_, Term(0)) => Err(MigrationError::Undetected.into()),
         _ => Ok(OLDEST),
@@ -183,7 +186,8 @@ fn hide_harmful_entries(
         Some(_) => {}
     }
 
-    // The snapshot needs the v2 tree and the members as they were at `applied`.
+    // The snapshot needs the v2 tree and the members as they were at `applied`. The term is missing
+    // if the log ends before `applied`, so that the log does not belong to this database.
     let term = past.term_at(applied).ok_or_else(|| past.apart_from(applied))?;
     past.entries.retain(|entry| entry.index <= applied.0);
     assert_eq!(past.last_index(), applied, "the snapshot would have the tree of another index");
@@ -211,7 +215,10 @@ fn hide_harmful_entries(
     Ok(log.save_snapshot(&record)?)
 }
 
-/// Returns the oldest release that can read an entry; `None` if every release can.
+/// Returns the oldest release that can read an entry, if the entry is a `downgrade_version_test`
+/// request. That is the version which the request names, but at least 3.6. The result is `None` for
+/// every other entry, including a malformed one; [`hide_harmful_entries`] handles the other entries
+/// that a release cannot apply.
 fn needed_release(entry: &Entry) -> Option<ClusterVersion> {
     if entry.entry_type != EntryType::Normal {
         return None;

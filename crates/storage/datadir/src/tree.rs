@@ -56,7 +56,11 @@ impl V2State {
         let is_placeholder = |member: &Member| member.name == PLACEHOLDER_NAME;
         match members.get(&self.local) {
             Some(local) if members.len() == 1 => Owner::Alone(local),
+            // The log's own ID is not a member, and there is no member except a backup's
+            // placeholder.
             None if members.values().all(is_placeholder) => Owner::Backup,
+            // The cluster has several members, or the directory's own member is not among the
+            // members, for example because it was removed. In the second case, the number can be 1.
             _ => Owner::OneOf(members.len()),
         }
     }
@@ -90,11 +94,16 @@ pub(crate) fn of_rows(rows: &Rows) -> Result<Option<v2store::Store>, BackupError
     let base = SnapshotBase { index, term, ..SnapshotBase::default() };
     let settings = settings(NodeId(0), cluster_id);
     let (machine, _) = Machine::restore(&V2Rows(rows), settings, base)?;
+    // `freeze` returns `None` only while entries remain to be replayed. There are none, because
+    // `base` is at the database's own position.
     Ok(machine.freeze().map(|state| state.v2))
 }
 
 /// Replays the log on top of its snapshot, and returns the v2 tree and the members after the last
 /// entry. The result has no v3 data.
+///
+/// The replay takes its first members from the snapshot's v2 tree. If the snapshot has no tree (see
+/// [`Past::has_v2_tree`]), the replay starts without members.
 pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
     // `Position` pretends to be a database to which the whole log is already applied. The state
     // machine therefore skips the v3 requests, as after a restart, and applies only the changes to
@@ -108,6 +117,9 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
     for entry in &past.entries {
         drop(apply_entry(&mut machine, entry, &NoHistory)?);
     }
+
+    // `freeze` returns `None` only if the replay has not reached `index`. It has, because `index`
+    // is the index of the last entry above.
     machine.freeze().ok_or_else(|| past.apart_from(index))
 }
 

@@ -100,6 +100,7 @@ impl fmt::Display for Note {
 #[must_use]
 pub fn log_line(unix_ns: i64, text: &dyn fmt::Display) -> String {
     let time = v2store::time::format(unix_ns);
+    // The time has the form `2006-01-02T15:04:05.5Z`, so neither default below is ever used.
     let (date, time) = time.split_once('T').unwrap_or_default();
     let micros = unix_ns.rem_euclid(1_000_000_000) / 1_000;
     format!("{date} {}.{micros:06} I | {text}", time.get(..8).unwrap_or_default())
@@ -154,6 +155,8 @@ fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, B
     let Paths { snap, wal } = &staged.finished;
     let failed = |reason| BackupError::Destination { path: snap.clone(), reason };
 
+    // A directory that cannot be listed, for whatever reason, counts as empty. If the reason is
+    // that a file is in its way, `create` fails below.
     let names = staged.contents(snap).unwrap_or_default();
     if !names.is_empty() {
         let names: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
@@ -201,7 +204,8 @@ impl Backup<'_> {
             let disk = self.disk.as_ref();
             let from = source.snap.join("db");
             // Without a database, a backup is still complete if the log reaches back to the first
-            // entry of the cluster.
+            // entry of the cluster. The database's index is then taken as 0, so `source.read` below
+            // reads the log from its beginning, and fails if the first segments were purged.
             let is_there = disk.exists(&from).map_err(BackupError::io("stat", &from))?;
             if is_there {
                 database::copy(disk, &from, &db)?;
@@ -335,7 +339,8 @@ fn first_missing(disk: &dyn Disk, dir: &Path) -> PathBuf {
     dir.ancestors().take_while(is_missing).last().unwrap_or(dir).to_path_buf()
 }
 
-/// Returns the [`Note`] for an entry that etcd's tool leaves out; `None` for other entries.
+/// Returns the [`Note`] for an entry that etcd's tool leaves out; `None` for other entries, and for
+/// an entry that cannot be decoded.
 fn left_out(entry: &Entry, with_v3: bool) -> Option<Note> {
     if entry.entry_type != EntryType::Normal {
         return Some(Note::ConfChange);
@@ -366,6 +371,7 @@ fn start_after(past: &Past, index: LogIndex) -> Result<(LogIndex, Term), BackupE
     let missing = past.entries.iter().find(|entry| entry.index > index.0 && is_v3(entry));
     let start = missing.map_or(past.last_index(), |entry| LogIndex(entry.index - 1));
     assert!(start >= index, "entries after {start} would be applied twice, up to {index}");
+    // `start` lies between `index` and the last entry, so the log has its term.
     Ok((start, past.term_at(start).unwrap_or_default()))
 }
 
@@ -390,11 +396,15 @@ fn origin(
     rows: &Rows,
     applied: LogIndex,
 ) -> Result<archive::Origin, BackupError> {
+    // The default is never used: every index that is looked up below lies between the snapshot of
+    // `past` and its last entry.
     let term_at = |index| past.term_at(index).unwrap_or_default();
 
     // A *term jump* is a position at which the log skips a term. The jumps identify the old
     // cluster's log even after it is compacted. The database lists the jumps among its applied
-    // entries, so the later jumps are added from the log.
+    // entries, and the jumps after `applied` are added from the log. `applied` is the index at
+    // which the new log begins, which can be ahead of the database (see `start_after`). A jump
+    // between the two is not listed.
     let mut term_jumps = apply::read_term_jumps(rows)?;
     for index in applied.0 + 1..=past.last_index().0 {
         term_jumps.record(LogIndex(index), term_at(LogIndex(index - 1)), term_at(LogIndex(index)));

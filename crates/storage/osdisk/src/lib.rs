@@ -109,6 +109,8 @@ impl OsFile {
 
     fn try_flock(&self) -> io::Result<bool> {
         let mut held = self.flock.lock();
+        // This handle holds the lock already. Replacing the stored guard would drop the old guard,
+        // and so release the lock.
         if held.is_some() {
             return Ok(true);
         }
@@ -152,6 +154,8 @@ impl BlockFile for OsFile {
     }
 
     fn has_name(&self) -> bool {
+        // If the file cannot be examined, it counts as named. That is the safe answer, because the
+        // purge of the log truncates a deleted segment only if it has no name.
         !self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 

@@ -92,6 +92,8 @@ impl Disk for OwnerDisk {
                 self.give_away(&created.file)?;
                 Ok(Arc::new(created))
             }
+            // With `CreateOrOpen`, this opens the existing file. With `CreateNew`, it fails again
+            // with the same error.
             Err(error) if error.kind() == ErrorKind::AlreadyExists => OsDisk.open(path, mode),
             Err(error) => Err(error),
         }
@@ -103,6 +105,8 @@ impl Disk for OwnerDisk {
         let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
         for dir in missing.into_iter().rev() {
             match DirBuilder::new().mode(DIR_MODE).create(dir) {
+                // Another process has just created the directory, or the name is a dangling
+                // symbolic link. Neither was created here, so the owner stays.
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
                 created => created.and_then(|()| self.give_away(&open_unless_link(dir)?))?,
             }

@@ -56,7 +56,7 @@ impl Position {
 
 impl CleanStop {
     /// Starts tracking the log in `dir`. Removes the record of an earlier clean stop if the log no
-    /// longer ends with the entry that the record names.
+    /// longer ends with the entry that the record names, or if the record is corrupt or unreadable.
     #[must_use]
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, log: &Replay) -> Self {
         let last = Position::of_last(&log.entries).unwrap_or_default();
@@ -83,6 +83,9 @@ impl CleanStop {
         commit: LogIndex,
     ) -> Vec<Entry> {
         let last = Position::of_last(entries).unwrap_or_default();
+        // Without a valid record, every entry may have been acknowledged, so all are kept. A valid
+        // record can be older than `commit`, if a later run has committed entries without appending
+        // any.
         let kept = read(disk, dir, last).unwrap_or(last.index).max(commit);
         entries.split_off(entries.partition_point(|entry| entry.index <= kept.0))
     }
@@ -105,7 +108,9 @@ impl CleanStop {
     pub fn save(&self, commit: LogIndex) -> io::Result<()> {
         let acknowledged = self.inherited.max(commit);
         if acknowledged >= self.last.index {
-            // Having no record means the same: every entry may have been acknowledged.
+            // Having no record means the same: every entry may have been acknowledged. If nothing
+            // was appended since an earlier clean stop, the record of that stop stays valid, but
+            // `split_off_unacknowledged` still keeps all entries up to the log's commit index.
             return Ok(());
         }
 
@@ -123,8 +128,9 @@ fn encode(acknowledged: LogIndex, last: Position) -> Vec<u8> {
 }
 
 /// Reads the clean-stop record in `dir`, and returns the highest index that may have been
-/// acknowledged. `None` if the record is missing or corrupt, or was written for a log whose last
-/// entry was not `last`.
+/// acknowledged. `None` if the record is missing, unreadable or corrupt, or was written for a log
+/// whose last entry was not `last`. All of these are safe to treat alike, because callers then
+/// keep every entry.
 fn read(disk: &dyn Disk, dir: &Path, last: Position) -> Option<LogIndex> {
     let mut record = [0; RECORD_BYTES];
     disk.open(&dir.join(NAME), OpenMode::Read).ok()?.read_exact_at(0, &mut record).ok()?;

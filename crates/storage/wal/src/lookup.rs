@@ -162,6 +162,9 @@ impl Lookup {
         while !is_done(self.last) && self.scanned.offset - began.offset < SCAN_STEP_BYTES {
             let on_snapshot = |snapshot: &WalSnapshot| self.forget_if_replaced(snapshot);
             let Some(entry) = next_entry(&mut reader, on_snapshot)? else {
+                // The segment has ended, so the next call continues in the next segment. If there
+                // is none, that call fails, because the log lacks the entry that the caller
+                // promised.
                 self.scanned = Position { sequence: began.sequence + 1, ..Position::default() };
                 break;
             };
@@ -207,6 +210,10 @@ impl Lookup {
     /// return them as if they were committed.
     fn forget_if_replaced(&mut self, snapshot: &WalSnapshot) {
         let index = LogIndex(snapshot.index);
+
+        // If no scanned entry is at or before the snapshot's index, there is nothing to forget. Any
+        // replaced entries after that index are overwritten by the records that follow the
+        // snapshot.
         let Some((_, term)) = self.terms.iter().rfind(|(first, _)| *first <= index) else { return };
 
         // A snapshot that this member took itself matches one of its entries in index and term.
@@ -230,6 +237,8 @@ impl Lookup {
         let (first, last) = wanted.into_inner();
         let after = self.marks.partition_point(|(index, _)| *index <= first);
         let mark = after.checked_sub(1).map(|position| self.marks[position]);
+        // No mark is at or before `first` if the scanned entries begin after `first`, if a received
+        // snapshot has replaced the entry, or if the scan has just dropped its mark (`MARKS_MAX`).
         let (marked, at) = mark.ok_or_else(|| files.lacks(first))?;
 
         // Stop before the next mark's index. This part of the file may continue with entries from
@@ -253,7 +262,8 @@ impl Lookup {
 }
 
 impl Files<'_> {
-    /// Opens the segment in which the entry at `index` is expected.
+    /// Opens the segment in which the entry at `index` is expected. The segment is not listed if it
+    /// was purged since the scan passed it, or if the scan has run past the last segment.
     fn open(&self, sequence: u64, index: LogIndex) -> Result<Segment, WalError> {
         let listed = self.listed.iter().find(|(_, number, _)| *number == sequence);
         let opened = open_listed(self.disk, self.dir, listed.cloned().as_slice(), OpenMode::Read);
@@ -290,7 +300,8 @@ fn next_entry(
     }
 }
 
-/// Returns how many segments a [`Lookup`] needs for the entries from `index` on.
+/// Returns how many segments a [`Lookup`] needs for the entries from `index` on. If even the oldest
+/// segment begins after `index`, all segments are needed.
 ///
 /// # Errors
 /// File system errors.

@@ -28,10 +28,13 @@ const CHUNK_BYTES: u64 = 256 * 1024;
 /// An open segment of the log.
 pub(crate) struct Segment {
     pub(crate) file: Arc<dyn BlockFile>,
-    /// Current path of the segment. The file may have been opened under a temporary name.
+    /// Final path of the segment. While a new segment is being prepared, its file still has a
+    /// temporary name.
     pub(crate) path: PathBuf,
     pub(crate) sequence: u64,
-    /// Index of the first entry in the segment, from the file name.
+    /// The index in the file name: 0 for the first segment, and otherwise the index after the end
+    /// of the log when the segment was started. The segment can still hold entries with lower
+    /// indexes, which overwrite entries of earlier segments.
     pub(crate) index: LogIndex,
 }
 
@@ -84,6 +87,9 @@ impl<'a> RecordReader<'a> {
         end: u64,
     ) -> Result<Self, WalError> {
         let mut reader = Self::new(std::slice::from_ref(segment))?;
+        // The file is shorter than `offset` if it was truncated since the caller last read it, as a
+        // purged segment is. It then counts as ending at `offset`, so that `len - offset` cannot
+        // underflow.
         reader.chunk.len = reader.chunk.len.min(end).max(offset);
         Ok(Self { offset, head_read: offset > 0, crc, ..reader })
     }
@@ -106,6 +112,8 @@ impl<'a> RecordReader<'a> {
     /// Reads the next record.
     pub(crate) fn next(&mut self) -> Result<Next, WalError> {
         loop {
+            // `current` never moves past the last segment, so this returns only if there are no
+            // segments at all.
             let Some(segment) = self.segments.get(self.current) else { return Ok(Next::End) };
             let left = self.chunk.len - self.offset;
             let field = self.length_field(segment, left.min(HEADER_LEN))?;
@@ -195,6 +203,7 @@ impl<'a> RecordReader<'a> {
                 return self.classify(field, &body, torn, "a log record".into(), error.to_string());
             }
         };
+        // If the checksum matches, `check_crc` also advances the running checksum past this record.
         if let Some((expected, found)) = self.check_crc(&record) {
             // A checksum record is part of a segment's header, which is synced before the segment
             // gets its name. So a crash cannot have left it partly written.
@@ -209,8 +218,8 @@ impl<'a> RecordReader<'a> {
         Ok(Next::Record(record, at))
     }
 
-    /// Updates the running checksum with the record. If the checksum in the record differs, returns
-    /// the expected and the found checksum.
+    /// Updates the running checksum with the record. If the checksum in the record differs, leaves
+    /// the running checksum unchanged, and returns the expected and the found checksum.
     fn check_crc(&mut self, record: &Record) -> Option<(String, String)> {
         let is_crc_record = Kind::from_number(record.kind) == Some(Kind::Crc);
         let crc =
@@ -259,7 +268,8 @@ impl<'a> RecordReader<'a> {
         found: String,
     ) -> Result<Next, WalError> {
         // A record states its length twice: in the length field, and in the protobuf encoding of
-        // its body.
+        // its body. If the second length did not reach the disk or cannot be decoded, nothing
+        // contradicts the first.
         let (len, _) = record::split_length_field(field);
         let announced = announced_len(arrived(body, self.offset));
         let lengths_agree = announced.is_none_or(|announced| announced == len);
@@ -277,7 +287,8 @@ impl<'a> RecordReader<'a> {
         found: impl Into<String>,
     ) -> Result<Next, WalError> {
         // A segment is synced before the next segment is created, and its header is durable before
-        // the segment gets its name. So only the last segment can be torn, after its header.
+        // the segment gets its name. So only the last segment can be torn, after its header. A log
+        // that was written with `--unsafe-no-fsync` has no such guarantee, but is judged alike.
         let possible = self.is_last() && self.head_read;
         if possible { Ok(Next::Torn) } else { Err(self.corrupt(expected, found)) }
     }

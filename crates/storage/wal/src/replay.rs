@@ -37,7 +37,8 @@ pub struct Replay {
     /// The highest index of any snapshot record that was read.
     pub newest_record: LogIndex,
     /// Whether the end of the log was cut off: a partly written record, or nonzero bytes after a
-    /// length field of zero. A copy of the original segment is kept as `.broken`.
+    /// length field of zero. A copy of the original segment is kept as `.broken`. Always `false`
+    /// after [`crate::Wal::read`], which ignores such an end and changes nothing.
     pub repaired: bool,
 }
 
@@ -168,6 +169,10 @@ fn replay(
     };
 
     let State { found, metadata, last_index, mut replay, .. } = state;
+
+    // The reader fails unless the last segment has a metadata record. So the record can be missing
+    // here only if there were no segments, because they were deleted before `open_and_replay`
+    // listed them a second time.
     let Some(metadata) = metadata else {
         return Err(corrupt(&reader, 0, "a metadata record", "none"));
     };
@@ -196,6 +201,7 @@ pub(crate) fn snapshots(segments: &[Segment]) -> Result<Vec<WalSnapshot>, WalErr
     let mut reader = RecordReader::new(segments)?;
     let mut found = Vec::new();
     let mut hard_state = HardState::default();
+    // The loop stops at every kind of end of the log, including a partly written record.
     while let Next::Record(record, at) = reader.next()? {
         match kind_of(&reader, &record, at)? {
             Kind::Snapshot => found.push(decoded(&reader, at, WalSnapshot::decode(&record.data))?),
@@ -356,6 +362,8 @@ pub(crate) fn checked_kind(record: &Record, at: u64) -> Option<Kind> {
         // A hard state of term 1 begins with the same bytes as a configuration change (entry type
         // 1). Only the configuration change has data.
         (Kind::State, [0x08, 1, ..]) => !has_data(),
+        // Entries and hard states that begin in any other way, and all other kinds of record, get
+        // no check of their content here.
         _ => true,
     };
 

@@ -47,6 +47,9 @@ impl Salvage {
     /// Whether `hard_state` and `last_entry` are known to be the newest that the member wrote. They
     /// are not if either was not found, or if unreadable bytes follow it, which may have held a
     /// newer value.
+    ///
+    /// Records that have vanished from the end of the log, leaving zeros or a shorter file, cannot
+    /// be noticed here. The caller must rule that out in another way.
     #[must_use]
     pub fn has_end(&self) -> bool {
         self.has_last_state && self.has_last_entry
@@ -59,15 +62,19 @@ impl Salvage {
         let mut crc = 0;
 
         while at <= end {
-            // Where no record can be decoded, the search continues at the next multiple of 8.
+            // Where no record can be decoded, the search continues at the next multiple of 8. The
+            // empty record that stands in for those bytes has the unknown kind 0, so it is never
+            // added.
             let (record, len) = frame(bytes, at).unwrap_or((Record::default(), 8));
 
             // Each record is checked against the checksum stored in the record before it, so
             // corruption does not invalidate the rest of the segment. The first record has no
-            // predecessor.
+            // predecessor. The first record after undecodable bytes has none either, so it is
+            // rejected, and only supplies the checksum for the record after it.
             let is_intact = at == 0 || crc32c::crc32c_append(crc, &record.data) == record.crc;
             crc = record.crc;
 
+            // `add` is what stores the record's content in `self`.
             let was_added = is_intact && self.add(record, at as u64).is_some();
             if !was_added {
                 // The unreadable bytes may have held a newer hard state or entry.

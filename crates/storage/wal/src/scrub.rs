@@ -37,7 +37,8 @@ impl Scrubber {
         let Some(path) = self.segments.pop_front() else { return Ok(None) };
         match self.check(disk, path.clone(), budget_bytes) {
             // The segment was purged since the pass began. Opening it then fails, or it is
-            // truncated while it is being read. Neither is corruption.
+            // truncated while it is being read. Neither is corruption. The error is returned only
+            // if the file still exists, or if that cannot be determined.
             Err(_) if disk.exists(&path).is_ok_and(|exists| !exists) => Ok(Some(0)),
             checked => checked.map(Some),
         }
@@ -73,10 +74,14 @@ impl Scrubber {
         loop {
             match reader.next()? {
                 Next::Record(record, at) => drop(kind_of(&reader, &record, at)?),
-                // The records of the last segment must reach as far as the writer had written.
+                // The records of the last segment must reach as far as the writer had written. An
+                // earlier segment may end anywhere: if records are missing from it, the checksum at
+                // the start of the next segment does not match.
                 Next::End | Next::EndWithRest if end.is_none_or(|end| end == reader.offset()) => {
                     break;
                 }
+                // The last segment ends too early, or a record in any segment looks partly written.
+                // Only completely written records are read here, so both are corruption.
                 _ => {
                     return Err(WalError::corrupt(
                         &segment.path,

@@ -168,11 +168,12 @@ impl Wal {
     /// cases where Go's etcd would cut off the log, this function reports corruption instead,
     /// because valid records could be lost; docs/format/wal.md lists the cases.
     ///
-    /// When this function returns, at most zeros follow the last record, and everything that was
-    /// read is durable.
+    /// When this function returns, at most zeros follow the last record. Everything that was read
+    /// is durable, unless [`Options::no_sync`] is set.
     ///
     /// # Errors
-    /// The log is in use or corrupt, or has no record of `start`.
+    /// The log is in use or corrupt, lacks a segment, or has no record of `start` with the same
+    /// term; or an operation of the file system fails.
     pub fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -212,7 +213,7 @@ impl Wal {
     /// # Errors
     /// A segment is missing or corrupt, or there is no record of `start`. While the member is
     /// running, the error may be temporary, because the member has just deleted a segment or is
-    /// writing a record; a retry then works.
+    /// writing a record; a retry then works. File system errors are returned too.
     pub fn read(disk: &dyn Disk, dir: &Path, start: WalSnapshot) -> Result<Replay, WalError> {
         let read = replay::open_and_replay(disk, dir, &start, OpenMode::Read, |_| Ok(()));
         read.map(|(_, replay, _)| replay)
@@ -222,7 +223,8 @@ impl Wal {
     /// changes nothing, and ignores a partly written record at the end.
     ///
     /// # Errors
-    /// When a segment is missing or corrupt.
+    /// When a segment is missing between two others, is corrupt, or cannot be read. A directory
+    /// without segments is not an error, and yields no snapshots.
     pub fn valid_snapshots(disk: &dyn Disk, dir: &Path) -> Result<Vec<WalSnapshot>, WalError> {
         let listed = replay::list_segments(disk, dir)?;
         replay::snapshots(&replay::open_listed(disk, dir, &listed, OpenMode::Read)?)
@@ -232,7 +234,7 @@ impl Wal {
     /// and all later ones. Returns no snapshots when there is no such segment.
     ///
     /// # Errors
-    /// When one of these segments is missing or corrupt.
+    /// When one of these segments is missing, is corrupt, or cannot be read.
     pub fn valid_snapshots_from(
         disk: &dyn Disk,
         dir: &Path,
@@ -289,7 +291,8 @@ impl Wal {
     }
 
     /// Writes all queued records in one write. With `sync`, makes them and all earlier records
-    /// durable. Starts a new segment when the current one is full.
+    /// durable, unless [`Options::no_sync`] is set. Starts a new segment when the current one is
+    /// full.
     ///
     /// # Errors
     /// This or an earlier operation failed; the log can then no longer be used.
@@ -309,7 +312,8 @@ impl Wal {
     /// Durably records a raft snapshot. The snapshot file must already be durable.
     ///
     /// # Errors
-    /// The configuration is missing (the log stays usable), or an error of [`Wal::flush`].
+    /// The configuration is missing from a snapshot above index 0 (the log stays usable), or an
+    /// error of [`Wal::flush`].
     pub fn save_snapshot(&mut self, snapshot: &WalSnapshot) -> Result<(), WalError> {
         self.check_usable()?;
         if snapshot.index > 0 && snapshot.conf_state.is_none() {
@@ -326,7 +330,7 @@ impl Wal {
     }
 
     /// Unlocks the segments that are not needed to restart from a snapshot at `index`, so that they
-    /// can be purged. One segment that starts below `index` stays locked.
+    /// can be purged. One segment that starts below `index` stays locked, if there is any.
     ///
     /// # Errors
     /// When an earlier operation failed.

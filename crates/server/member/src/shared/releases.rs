@@ -74,6 +74,7 @@ impl Releases {
             tracing::info!(peer = %id, %release, "learned the release of a peer");
             self.changed(&mut known);
         }
+        // This is also true if an earlier change has not been stored yet.
         known.is_row_outdated
     }
 
@@ -83,13 +84,14 @@ impl Releases {
     }
 
     /// Whether some peer runs a release that cannot apply every entry that this binary may write.
-    /// Takes no lock.
+    /// Takes no lock. A peer that this member has not heard from does not count.
     #[inline]
     pub fn any_limited(&self) -> bool {
         self.any_limited.load(Ordering::Acquire)
     }
 
-    /// Returns a member that cannot apply v2 writes, and its release.
+    /// Returns a member that cannot apply v2 writes, and its release. Members whose release is
+    /// unknown are skipped.
     pub fn without_v2<'a>(&self, membership: &'a Membership) -> Option<(&'a Member, Release)> {
         let known = self.lock();
         membership.members.values().find_map(|member| {

@@ -82,11 +82,13 @@ pub fn list(
         // chunk.
         end = match found.back() {
             Some((oldest_index, ..)) if found.len() == room => *oldest_index,
+            // The chunk had fewer than `room` matches, or none, so all of them are listed.
             _ => start,
         };
         for (index, key, event) in found {
             let exists =
                 !matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire);
+            // A directory has no value, and is listed with an empty value.
             let value = event.node.value.as_deref().unwrap_or_default().as_bytes();
             let is_created = event.prev_node.is_none();
             let value = exists.then_some((value, is_created));

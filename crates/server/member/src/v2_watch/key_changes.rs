@@ -58,7 +58,8 @@ fn changes_in(
     rows.visit(|index, row| {
         let head = EventHead::parse(row)?;
 
-        // The key has no event of its own when a directory above it is removed.
+        // The key has no event of its own when a directory above it is removed. If `path` named a
+        // directory at that time (`Removed::Directory`), no branch applies and nothing is listed.
         let removed = removals.get(&index);
         if removed == Some(&Removed::Key) {
             changes.push((index, V2Change::Removed));

@@ -61,6 +61,8 @@ impl Subject<'_> {
         let mut lifetimes = Vec::new();
         rows.visit(|index, row| {
             if self.is_removed_by(EventHead::parse(row)?) {
+                // An event is marked as removing a directory only if its `prev_node` is that
+                // directory. So a row without `prev_node` is malformed, and `?` reports it as such.
                 let directory = event_rows::decode(index, row)?.prev_node?;
                 lifetimes.push(directory.created_index..index);
             }
@@ -95,6 +97,7 @@ impl Subject<'_> {
             for evidence in self.evidence_in(&rows)?.into_iter().rev() {
                 match evidence {
                     Evidence::Exists(node, what) if !gone.contains(&node) => return Ok(Some(what)),
+                    // A later event has removed this node.
                     Evidence::Exists(..) => {}
                     // A prefix can match further nodes, so the search has to go on.
                     Evidence::Gone(node) if self.is_prefix => _ = gone.insert(node),
@@ -109,6 +112,8 @@ impl Subject<'_> {
             end = start;
         }
 
+        // The search has reached the creation of the directory, and has found no node of the
+        // subject that was still there at the removal.
         Ok(None)
     }
 
@@ -151,6 +156,9 @@ impl Subject<'_> {
     /// to remember many nodes, and a path can be up to 32 kB long.
     fn node_of(self, path: &str) -> Option<(u64, bool)> {
         let rest = path.as_bytes().strip_prefix(self.path)?;
+
+        // `split` always yields a first piece. Unless the subject is a prefix, that piece must be
+        // empty: `/app/db` does not belong to the subject `/app/d`.
         let rest_of_name = rest.split(|byte| *byte == b'/').next()?;
         if !self.is_prefix && !rest_of_name.is_empty() {
             return None;

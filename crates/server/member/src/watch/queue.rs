@@ -210,6 +210,7 @@ impl Queue {
         }
 
         items.push(item);
+        // This also sets `is_woken`, so that only the first of several offers wakes the reader.
         if std::mem::replace(&mut items.is_woken, true) { Offered::Taken } else { Offered::Tell }
     }
 
@@ -240,6 +241,8 @@ impl Queue {
                 // A progress response is dropped too. Otherwise it would tell the client that all
                 // earlier events were delivered, although some of them may be dropped here.
                 WatchItem::Progress { .. } => {}
+                // These responses stay: those that create, refuse or end a watcher, and the events
+                // of a watcher that has ended.
                 other => {
                     ended.extend(other.ended_watcher());
                     continue;
@@ -294,7 +297,8 @@ impl Queue {
 
     /// Handles a response that can never fit into memory: the client gets [`WatchItem::TooLarge`]
     /// instead, which ends the response's watcher. Calls `end` to stop that watcher, unless a
-    /// queued response has already ended it.
+    /// queued response has already ended it. If the watcher has ended and `response` is not at the
+    /// front of the queue, nothing is done, and the client gets no `TooLarge`.
     pub(crate) fn give_up(&self, response: LargeEvents, end: impl FnOnce()) {
         let LargeEvents { id, revision, bytes } = response;
         let notice = WatchItem::TooLarge { id, revision, bytes };
@@ -360,7 +364,9 @@ impl Queue {
         // only too many responses, `resume_bytes` is `usize::MAX`, so `is_short` alone decides.
         if items.resume_bytes.is_some_and(|bytes| is_short && items.bytes <= bytes) {
             // A refused response that alone exceeds the queue's limit would only be refused again.
-            // So the reader must reserve memory for it before the watchers resume.
+            // So the reader must reserve memory for it before the watchers resume. `oversize` is
+            // cleared even if the reader has a reservation already. `resume_bytes` stays set when
+            // `Large` is returned, so that a later call returns `Room`.
             if let Some(large) = items.oversize.take()
                 && !is_reserved
             {
@@ -375,6 +381,8 @@ impl Queue {
         let first = items.items.front()?;
         let mut bytes = first.response_bytes();
         if bytes > TAKEN_BYTES && !std::mem::take(&mut items.is_reserved) {
+            // `as_large` never returns `None` here, because a response without events is far
+            // smaller than `TAKEN_BYTES`.
             return first.as_large().map(Taken::Large);
         }
 

@@ -139,6 +139,9 @@ impl Appender {
         let passes_zeros = end > self.zeroed;
         if self.is_journaled && passes_zeros && fits_twice {
             let ahead = (end + JOURNAL_ZEROS_BYTES as u64).next_multiple_of(PAGE_BYTES as u64);
+            // The zeros must not lengthen the file. If the records themselves end beyond the
+            // preallocated length, no zeros are written. Either way there are at most about
+            // `JOURNAL_ZEROS_BYTES` of zeros, so the conversion cannot fail.
             self.zeroed = ahead.min(self.file_bytes).max(end);
             len += usize::try_from(self.zeroed - end).unwrap_or(0);
         }
@@ -161,12 +164,14 @@ impl Appender {
 
         // A direct write needs aligned memory, and is padded with zeros to whole blocks. It is not
         // used if the padding would extend the file beyond its preallocated length, or if the
-        // buffer cannot be aligned.
+        // buffer cannot be aligned. The call of `align` is what pads and moves the buffer's
+        // content.
         let to = len.next_multiple_of(block_bytes);
         if self.page_at + to as u64 > self.file_bytes || !self.align(to) {
             return Ok(false);
         }
 
+        // `direct` is still set. It is read again only because `align` had to borrow all of `self`.
         let Some((file, _)) = &self.direct else { return Ok(false) };
         match self.write_from(&**file, self.offset() - self.offset() % block_bytes as u64) {
             // The file system rejected the write, because it needs a larger alignment than the
@@ -199,6 +204,8 @@ impl Appender {
         // address.
         self.buffer.resize(PAGE_BYTES + len, 0);
         let aligned = self.buffer.as_ptr().align_offset(PAGE_BYTES);
+        // `align_offset` is allowed to give up and return `usize::MAX`. And a `Vec<u8>` need not be
+        // aligned to 8 bytes, whereas `start` must stay a multiple of 8 for the padding of records.
         let is_possible = aligned < PAGE_BYTES && aligned.is_multiple_of(8);
         if is_possible {
             self.buffer.copy_within(self.start..self.start + len, aligned);

@@ -28,6 +28,8 @@ pub(crate) enum LeaseChange {
 }
 
 impl LeaseChange {
+    /// Returns the grant or revocation in an entry. `None` for any other request, for an empty
+    /// entry, and for a request that cannot be decoded. None of these changes which leases exist.
     fn of(entry: &Entry) -> Option<Self> {
         delimited_fields(&entry.data).find_map(|(number, data)| match number {
             LEASE_GRANT => Some(Self::Grant(LeaseId(LeaseGrantRequest::decode(data).ok()?.id))),

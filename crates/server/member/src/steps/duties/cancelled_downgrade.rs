@@ -39,7 +39,12 @@ impl CancelledDowngrade {
 
         // The state does not say whether the downgrade was completed or cancelled. But it completes
         // only when all members run the target version. So if there are Go members, and all of them
-        // still run a newer version, the downgrade was cancelled.
+        // still run a newer version, the downgrade was cancelled. Only members whose release is
+        // known count. If none is known to run Go, `oldest_go` is `None`, which is less than any
+        // version.
+        //
+        // If the cluster version is not `ended`, there is nothing to restore: it was not lowered
+        // yet, or was raised again.
         let versions = shared.releases.versions(&shared.summary.membership());
         if versions.cluster == Some(ended) && versions.oldest_go > Some(ended) {
             let cluster_version_set =

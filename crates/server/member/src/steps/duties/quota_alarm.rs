@@ -9,6 +9,9 @@
 //! - 1: the alarm counts as caused by the quota, but the size of the write is unknown, for example
 //!   because the alarm was raised before this member started.
 //!
+//! The value returns to 0 only when this module disarms the alarm, not when an operator does. Until
+//! then, an alarm that an operator raises counts as caused by the quota too.
+//!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
 use std::time::{Duration, Instant};
@@ -40,8 +43,8 @@ pub(super) struct QuotaAlarm {
 
 impl QuotaAlarm {
     /// Logs a warning if the database is close to its quota, and proposes to disarm this member's
-    /// NOSPACE alarm if there is space again. Returns the time of the next check, if there is an
-    /// alarm to disarm.
+    /// NOSPACE alarm if there is space again. Returns the time of the next check, or `None` if no
+    /// write was refused or automatic disarming is switched off.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let space = &shared.quota;
         let now = shared.clock.now();
@@ -69,6 +72,7 @@ impl QuotaAlarm {
                 // a write of another size has been refused meanwhile, its size is kept.
                 space.replace_refused(*cost, 0);
             }
+            // After a failure, the size stays recorded, so a later check proposes again.
             self.disarming = None;
         }
 
