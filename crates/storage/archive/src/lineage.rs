@@ -52,6 +52,10 @@ pub fn tips(histories: &[History]) -> Vec<&History> {
             // The member that wrote the earlier history may have finished a base at an index that
             // `history` has not reached yet. If both histories have the same log, the earlier
             // history has the newest state in that case, and stays in the list.
+            //
+            // `rivals` passes histories that were listed without their segments. For such a
+            // history, `restorable_index` is only the index of its newest base, and `end` shows how
+            // far its log reaches.
             let reached = restorable_index(history).max(history.end.index);
             ancestors.retain(|ancestor| {
                 restorable_index(ancestor) <= reached || !has_same_log(history, ancestor, histories)
@@ -70,6 +74,9 @@ pub fn tips(histories: &[History]) -> Vec<&History> {
 /// The store failed.
 pub fn rivals(store: &dyn Store, own: HistoryId) -> Result<Vec<HistoryId>, StoreError> {
     let histories = History::outlines(store)?;
+
+    // Without a complete base, nothing can be restored from `own`, so it competes with no other
+    // history. The same holds if the store has no objects of `own` at all.
     let Some(own) = histories.iter().find(|it| it.id == own && it.has_base()) else {
         return Ok(Vec::new());
     };
@@ -86,7 +93,9 @@ pub fn rivals(store: &dyn Store, own: HistoryId) -> Result<Vec<HistoryId>, Store
     }
 
     // The automatic restore at a member's start also fails while another history has log entries
-    // but no copy of the database to replay them on, because those writes would be lost.
+    // but no copy of the database to replay them on, because those writes would be lost. Other
+    // results of `broken` mean nothing here: `outlines` omits the segments, so a history with
+    // entries after its newest base can look broken although it is not.
     rivals.extend(broken(&histories).into_iter().filter(|it| !it.has_base()));
     Ok(rivals.into_iter().map(|it| it.id).filter(|id| *id != own.id).collect())
 }
@@ -145,6 +154,7 @@ pub fn is_rejected(history: &History, histories: &[History]) -> bool {
         // `until_ms`. If this history has grown since, its cluster is in fact still running beside
         // the chosen cluster.
         Some((_, Label::Superseded(_, until_ms))) => history.end.until_ms > until_ms,
+        // The only remaining label that a choice writes is `Rejected`.
         Some(_) => true,
         // `etcdutl archive choose` has never labelled this history. The history is taken for a
         // trial restore, and rejected, if it shares neither log nor address with a chosen history,
@@ -262,7 +272,8 @@ fn succeeds(later: &History, earlier: &History) -> bool {
     if !has_origin {
         // etch 0.3 wrote no labels, so only revisions and log indexes can be compared. If `later`
         // lacks data of `earlier`, its first copy of the database has a lower revision or index
-        // than the end of `earlier`.
+        // than the end of `earlier`. If `later` has no copy at all, `first` is `None`, and the
+        // comparison is false.
         let first = later.bases.first().map(|base| (base.id.revision, base.id.index));
         return first >= Some((end.revision, end.index));
     }
@@ -308,6 +319,7 @@ fn next_mark_deadline_ms(history: &History) -> u64 {
 /// next mark tells the two cases apart.
 #[must_use]
 pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
+    // With no tip or several tips, a restore has no history to pick, and so no pick to confirm.
     let [tip] = *tips(histories) else { return None };
 
     // `tip` is the history that a restore would pick. There is nothing to wait for if the operator
@@ -321,6 +333,7 @@ pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
     };
     let originals = superseded(tip, histories).into_iter().filter(may_be_original);
 
+    // No wait is needed if no history may be the original, or if all their marks are overdue.
     let deadline_ms = originals.map(next_mark_deadline_ms).max()?;
     let left_ms = deadline_ms.checked_sub(now_ms.max(tip.end.until_ms))?;
     Some(Duration::from_millis(left_ms).min(SETTLING_TIME_MAX))
@@ -342,6 +355,8 @@ fn replaces(later: &History, earlier: &History) -> bool {
         _ => false,
     };
 
+    // The end time of `earlier` is 0 until its writer has confirmed a time. The time at which
+    // `earlier` began is then the best known lower bound for its end.
     let began_after = earlier.end.until_ms.max(earlier.id.unix_ms) <= later.id.unix_ms;
     began_after && later.labels.0.iter().any(is_new_origin) && shares_address(later, earlier)
 }

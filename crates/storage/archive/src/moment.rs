@@ -74,7 +74,8 @@ pub(crate) fn find(
 
     // Guess the result from the times in the segments' names, which needs no download. If a wrong
     // clock leaves two candidates, the window covers both. The window extends twice `MARGIN` to
-    // each side, so a guess may be off by `MARGIN` segments without causing a second read.
+    // each side, so a guess may be off by `MARGIN` segments without causing a second read. Names
+    // with the time 0 are left out: a new history uses 0 until its writer has confirmed a time.
     let mut names = TimeSearch::new(unix_ms);
     let ends = chain.iter().map(|(id, _)| id.end).filter(|end| end.until_ms > 0);
     ends.for_each(|end| names.add(end.index.0, end.until_ms));
@@ -116,7 +117,8 @@ pub(crate) fn find(
 
 /// Whether `span` may contain the time `unix_ms`, because its object names have times both before
 /// and after `unix_ms`. All names are examined, because the times in the first and the last name
-/// may come from a wrong clock.
+/// may come from a wrong clock. A segment whose name has the time 0 was written before its history
+/// had a confirmed time, and is ignored.
 pub(crate) fn may_reach(history: &History, span: &RestorableRange, unix_ms: u64) -> bool {
     let times =
         || history.after(span.base.index).map(|(id, _)| id.end.until_ms).filter(|it| *it > 0);
@@ -126,7 +128,7 @@ pub(crate) fn may_reach(history: &History, span: &RestorableRange, unix_ms: u64)
 
 /// Returns the time that the proposing member put into an entry (its *stamp*), corrected by the
 /// error that `seen` records for that member's clock. `seen_ms` is a time by which the archiving
-/// member had applied the entry.
+/// member had applied the entry. Returns `None` if the entry has no stamp.
 fn corrected_stamp(entry: &ArchivedEntry, seen: &Seen, seen_ms: u64) -> Option<u64> {
     let stamp = entry.unix_ms()?;
     let skew = seen.skews.iter().find(|it| Some(it.member) == entry.proposer());
@@ -172,7 +174,8 @@ impl Window {
             (history.name_of(sealed), *id)
         });
         reader.fetch_all(names, |object, id| {
-            // An unreadable segment matters only if it could change the result; see `decide`.
+            // A segment that is corrupt or cannot be decrypted matters only if it could change the
+            // result; see `decide`. A failed download (`object?`) ends the search at once.
             match reader.segment(&object?, &id) {
                 Ok(segment) => window.add(id.first, &segment),
                 Err(error) => window.unreadable.push((id, error)),
@@ -189,8 +192,14 @@ impl Window {
     /// credible stamp, the time by which the archiving member (the *writer*) had applied the entry
     /// is used instead, unless that time is after the target time.
     fn add(&mut self, first: LogIndex, segment: &Segment) {
+        // `Sealer::segment` refuses a segment in which an entry has no recorded time, but the
+        // reader does not check that. Such an entry gets `never`, which is later than any target
+        // time.
         let never = Seen { unix_ms: u64::MAX, ..Seen::default() };
         let mut seen = segment.seen.iter().peekable();
+
+        // A segment may overlap the base or the previous segment. The entries up to `reached` are
+        // skipped, so that no entry is counted twice.
         for (index, entry) in (first.0..)
             .map(LogIndex)
             .zip(&segment.entries)
@@ -244,6 +253,8 @@ impl Window {
         }
     }
 
+    /// Returns the best candidate so far. If the target time precedes all entries of the window,
+    /// the search returns 0, and the candidate is the entry just before the window.
     fn best(&self) -> LogIndex {
         LogIndex(self.search.best()).max(self.start)
     }

@@ -169,6 +169,7 @@ impl Seal {
     pub(crate) fn split(name: &str) -> Option<(&str, Self)> {
         let (stem, end) = name.rsplit_once('-')?;
         let checksum = u32::from_str_radix(end.get(..8)?, 16).ok()?;
+        // Any longer suffix is taken for `.zst.age`. `exact` then rejects all other spellings.
         let seal = Self { checksum, is_encrypted: end.len() > "00000000.zst".len() };
         Some((stem, exact(&name[stem.len()..], seal)?))
     }

@@ -49,6 +49,7 @@ impl Sealer {
     pub fn fingerprint(&self) -> u64 {
         let sorted: BTreeSet<String> = self.0.iter().map(ToString::to_string).collect();
         let hash = digest(&SHA256, String::from_iter(sorted).as_bytes());
+        // A SHA-256 hash has 32 bytes, so its first 8 bytes always exist.
         hash.as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 

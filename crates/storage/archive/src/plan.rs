@@ -36,6 +36,8 @@ impl Target {
         match self {
             Self::End => true,
             Self::Time(unix_ms) => (base.unix_ms..=end.until_ms).contains(&unix_ms),
+            // `end.revision` comes from object names, and may be lower than the true revision at
+            // the end of the span. A revision between the two counts as outside the span.
             Self::Revision(revision) => (base.revision..=end.revision).contains(&revision),
             Self::Index(index) => (base.index..=end.index).contains(&index),
         }
@@ -49,7 +51,11 @@ impl Target {
         }
 
         if self == Self::End {
+            // There may be several candidates for the newest state, or none, for example if the
+            // history that the operator chose was deleted. The operator must choose in both cases.
             let [tip] = *tips(histories) else { return Err(Error::Ambiguous) };
+
+            // A tip has a complete base, so it always has at least one span.
             return tip.spans().pop().map(|span| (tip, span)).ok_or(Error::Empty);
         }
 
@@ -128,14 +134,15 @@ impl<'a> Plan<'a> {
     /// it.
     ///
     /// # Errors
-    /// No history has the state, or several different logs have it. For a time as the target, also
-    /// if wrong clocks make it unclear, or if the entries around it cannot be read.
+    /// No history has the state, or it is unclear which history is meant. For a time as the target,
+    /// also if wrong clocks make it unclear, or if the entries around it cannot be read.
     pub fn new(
         reader: &'a Reader,
         histories: &'a [History],
         target: Target,
     ) -> Result<Self, Error> {
         let (history, span) = target.locate(histories)?;
+        // The span was computed from the bases of this history, so its base is always found.
         let oldest = history.bases.iter().find(|base| base.id == span.base).ok_or(Error::Empty)?;
         let mut plan = Self {
             reader,
@@ -182,6 +189,10 @@ impl<'a> Plan<'a> {
                 && (span.base.index..=self.last).contains(&base.id.index)
                 && self.revision.is_none_or(|revision| base.id.revision <= revision)
         });
+
+        // The span's own base lies at or before `last`, so only a target revision can leave no
+        // usable base. That happens if `avoid` has cut the span, and the rest begins after that
+        // revision.
         let Some(oldest) = usable.next() else { return false };
         self.base = usable.rfind(|base| accepts(&base.id)).unwrap_or(oldest).clone();
         true
@@ -195,6 +206,8 @@ impl<'a> Plan<'a> {
             // this would make the restore silently follow one of the two logs.
             Error::Corrupt { reason, .. } if reason == FORKED => return false,
             Error::Corrupt { object, .. } | Error::WrongIdentity(object) => object,
+            // The store failed, which includes a missing object, or no key was given at all. The
+            // remaining errors come from planning, and are not about one object.
             _ => return false,
         };
 
@@ -239,6 +252,7 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// The object cannot be fetched or opened.
     pub fn head(&self) -> Result<Head, Error> {
+        // A plan uses only complete bases, and a complete base always has a head.
         let name = self.base.head_name(&self.history.id).ok_or(Error::Empty)?;
         self.reader.fetch(name)?.open(&self.reader.identities)
     }
@@ -274,7 +288,8 @@ impl<'a> Plan<'a> {
             let segment = self.reader.segment(&object, &id)?;
 
             // Consecutive indexes do not prove that two segments belong to one log. So `follows`
-            // compares the hash of the earlier segment's last entry.
+            // compares the hash of the earlier segment's last entry. `replace` also records this
+            // segment for the next comparison. The first segment has nothing to be compared with.
             let is_forked =
                 before.replace(id).is_some_and(|before| !segment.follows(id.first, &before));
             if is_forked {
@@ -295,6 +310,9 @@ impl<'a> Plan<'a> {
     fn segments(&self) -> impl Iterator<Item = &(SegmentId, Seal)> {
         let first = self.base.id.index;
         let last = self.last;
+
+        // If the base already is the requested state (`first == last`), no segment is needed, even
+        // though a segment that overlaps the base may begin at or before `last`.
         self.history.after(first).take_while(move |(id, _)| first < last && id.first <= last)
     }
 }

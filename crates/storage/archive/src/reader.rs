@@ -62,6 +62,7 @@ impl Reader {
             loop {
                 for (name, value) in names.by_ref().take(ahead.saturating_sub(started.len())) {
                     let fetcher = idle.pop().or_else(|| self.spawn_fetcher(scope));
+                    // This sends the request to the thread, and drops the thread if it has ended.
                     let fetcher = fetcher.filter(|it| it.names.send(name.clone()).is_ok());
                     started.push_back((name, value, fetcher));
                 }

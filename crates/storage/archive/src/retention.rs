@@ -172,6 +172,7 @@ impl Retention {
     fn observe_tick(&mut self, last: Tick, now_ms: u64) -> u64 {
         match self.anchor {
             Some((known, seen_ms)) if known == last => now_ms.saturating_sub(seen_ms),
+            // This is the first tick that the writer sees, or `last` is not the tick that it knew.
             _ => {
                 self.anchor = Some((last, now_ms));
                 0
@@ -233,7 +234,9 @@ impl Retention {
         let mut obsolete = Vec::new();
         for relative in family {
             // This whole history can be deleted if a later history keeps a base between this
-            // history's end and the cutoff.
+            // history's end and the cutoff. `covered_from` is the highest index of the bases that
+            // `trim` has found so far. It starts as `None`, which is less than any `Some`, so the
+            // current history, which comes first, is never covered.
             let is_covered = covered_from >= Some(relative.tail.index());
             if is_covered {
                 assert_ne!(relative.id, self.history, "the current history is never obsolete");
@@ -300,6 +303,7 @@ fn family(store: &dyn Store, current: HistoryId) -> Result<Vec<Relative>, StoreE
 
     let mut next = 0;
     while let Some(labels) = family.get(next).map(|it| it.labels.clone()) {
+        // A label stays after retention has deleted the history that it names.
         for (id, index) in labels.followed().filter(|(id, _)| existing.contains(id)) {
             if family.iter().all(|it| it.id != id) {
                 // The label vouches for a shared log only up to `index`. Skip a history that has
@@ -338,7 +342,8 @@ fn newest_base(store: &dyn Store, history: &HistoryId) -> Result<Option<LogIndex
 }
 
 /// Deletes the objects that were already uploaded for a copy of the database (a *base*), after the
-/// upload was abandoned before its last object (the *head*).
+/// upload was abandoned before its last object (the *head*). This function does not look for the
+/// head, so the caller must be sure that no attempt was made to store it.
 ///
 /// # Errors
 /// The store failed.

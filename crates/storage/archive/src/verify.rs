@@ -43,8 +43,9 @@ enum Kind {
 /// Verifies histories. `progress` gets the number of objects verified so far and the total.
 ///
 /// # Errors
-/// The reader's secret keys cannot decrypt an object that a restore of the newest state needs. All
-/// other problems are returned as findings.
+/// The reader has secret keys, but they cannot decrypt an object that a restore of the newest state
+/// needs. If the reader has no keys at all, encrypted objects are only counted as
+/// [unopened](Findings::unopened). All other problems are returned as findings.
 pub fn verify(
     reader: &Reader,
     histories: &[History],
@@ -81,6 +82,8 @@ pub fn verify(
                 Ok(()) => {}
                 Err(error @ Error::WrongIdentity(_)) if is_needed(kind) => return Err(error),
                 Err(Error::NoIdentity | Error::WrongIdentity(_)) => findings.unopened += 1,
+                // The object is corrupt or continues another log, or the store failed to deliver
+                // it.
                 Err(error) => findings.problems.push(error.to_string()),
             }
             Ok(ControlFlow::Continue(()))
@@ -124,14 +127,17 @@ fn check(
         return Ok(());
     }
 
-    // If entries are missing between the two segments, their hashes cannot be compared.
-    // `find_missing` reports the gap.
+    // `replace` records this segment for the next call, even if the comparison fails.
     match before.replace(id) {
         Some(before)
             if id.first <= before.end.index.next() && !segment.follows(id.first, &before) =>
         {
             Err(Error::corrupt(&object.name, FORKED))
         }
+        // This segment continues `before`, or is the first readable segment, or entries lie between
+        // the two, so that their hashes cannot be compared. The segments with those entries are
+        // unreadable, which the caller has recorded, or missing, which `find_missing` reports if
+        // the gap is after the oldest base.
         _ => Ok(()),
     }
 }
@@ -151,6 +157,9 @@ fn find_missing(history: &History, findings: &mut Findings) {
     // All log entries after the oldest copy of the database must be present. The last `Mark` says
     // up to which index the history should reach. It is treated as an empty segment after that
     // index, so that entries missing at the end show up as a gap too.
+    //
+    // If no copy has its head, it is unknown from which index on entries are needed. Such a history
+    // is left to `without_base`.
     let Some(oldest) = history.bases.iter().find(|base| base.head.is_some()) else { return };
     let segments = history.segments.iter().map(|(segment, _)| (segment.first, segment.end.index));
     let marked = history.marks.last().map(|mark| (mark.index.next(), mark.index));
