@@ -16,7 +16,8 @@ pub enum EngineError {
     /// Access to the database file failed, or the file is corrupt.
     #[error(transparent)]
     Bolt(#[from] BoltError),
-    /// A test has told the in-memory storage engine to fail.
+    /// A failure of the in-memory storage engine. That engine has no failing operation, so it never
+    /// returns this error.
     #[error("memory engine failed")]
     Memory,
 }
@@ -41,16 +42,18 @@ pub struct Sizes {
 /// The only writer of the database. Its methods may block, so in a running member only the flusher
 /// thread (which writes applied changes to the database) calls them.
 pub trait Engine: Send {
-    /// Writes a batch of rows, which is durable when this method returns.
+    /// Writes a batch of rows. It is durable when this method returns, unless the database was
+    /// opened with `no_sync`.
     ///
     /// # Errors
-    /// Disk errors or a corrupt file. After an error, the engine refuses all writes.
+    /// Disk errors or a corrupt file, after which the engine refuses all writes. A batch that
+    /// breaks the rules of [`SortedBatch`] is an error too, but leaves the engine usable.
     fn commit(&mut self, batch: &SortedBatch) -> Result<(), EngineError>;
 
     /// Writes several batches as one atomic commit, with only one batch in memory at a time.
     ///
     /// # Errors
-    /// As [`Engine::commit`].
+    /// As [`Engine::commit`], but an invalid batch also makes the engine refuse all writes.
     fn commit_parts(
         &mut self,
         parts: &mut dyn Iterator<Item = SortedBatch>,
