@@ -96,7 +96,7 @@ impl BulkWriter {
     /// Starts a new bucket. Its name must be greater than the names of all previous buckets.
     ///
     /// # Errors
-    /// [`BoltError::Limit`] if the name is not greater, [`BoltError::Io`].
+    /// [`BoltError::Limit`] if the name is empty, too long or not greater; [`BoltError::Io`].
     pub fn begin_bucket(&mut self, name: Bytes) -> Result<(), BoltError> {
         require_key(&name)?;
         self.end_bucket()?;
@@ -109,8 +109,8 @@ impl BulkWriter {
     /// keys of the bucket.
     ///
     /// # Errors
-    /// [`BoltError::Limit`] if the key is not greater, if key or value are too large, or if no
-    /// bucket was started; [`BoltError::Io`].
+    /// [`BoltError::Limit`] if the key is empty or not greater, if key or value are too large, or
+    /// if no bucket was started; [`BoltError::Io`].
     pub fn put(&mut self, key: Bytes, value: Bytes) -> Result<(), BoltError> {
         require_key(&key)?;
         require_value(&value)?;
@@ -141,6 +141,7 @@ impl BulkWriter {
     }
 
     fn end_bucket(&mut self) -> Result<(), BoltError> {
+        // No bucket is open before the first call of `begin_bucket`.
         let Some((name, tree)) = self.current.take() else { return Ok(()) };
         let inline = tree.inline(self.out.page_size);
         let value = match inline {
@@ -211,6 +212,7 @@ impl Tree {
     fn put(&mut self, item: Item, out: &mut Output) -> Result<(), BoltError> {
         self.last_key = Some(item.key.clone());
 
+        // The first item of a tree also begins a leaf, but there is no earlier leaf to write then.
         let begins_leaf = self.fill.add(item.bytes(), out.page_size);
         if begins_leaf && !self.leaf.is_empty() {
             let full = Node::leaf(std::mem::take(&mut self.leaf));
@@ -260,7 +262,9 @@ impl Tree {
             self.branches[level].bytes = 0;
             let top = level + 1 == self.branches.len();
             match children.as_slice() {
-                // A branch must not have a single child, so that child becomes the root.
+                // A branch must not have a single child, so that child would become the root. This
+                // cannot happen: every level has a child from the moment it is created, and the
+                // level below has just added another.
                 [only] if top => return Ok(only.page),
                 _ if top => return out.write(&Node::branch(children)),
                 _ => self.add_page(level + 1, &Node::branch(children), out)?,

@@ -83,6 +83,8 @@ fn check_freelist(store: &Store, meta: &Meta, walk: &mut Walk<'_>) -> Result<(),
     };
     let mut last: Option<PageId> = None;
     for id in &ids {
+        // The message says "in use" for a meta page, for a page that the walk has reached, and also
+        // for a page number beyond the end of the database.
         if *id < FIRST_PAGE || *id >= meta.high_water || walk.seen.contains(*id) {
             return Err(corrupt(format!("page {id}, which is in use")));
         }

@@ -36,7 +36,8 @@ pub(crate) fn stored(page: &[u8]) -> u32 {
 pub(crate) fn verify(page: &[u8]) -> Result<(), PageError> {
     let at = elements_end(page);
 
-    // Pages that bbolt wrote have no checksum, and are accepted.
+    // Pages that bbolt wrote have no checksum, and are accepted. If a corrupt element count leaves
+    // no room for the gap in the page, `get` fails, and that counts as a mismatch.
     if !has_gap(page) || page.get(at..at + GAP_BYTES).is_some_and(|found| found == gap(page, at)) {
         return Ok(());
     }

@@ -184,6 +184,7 @@ pub(crate) fn read_metas(file: &dyn BlockFile) -> Result<Metas, BoltError> {
         (Some(first), Some(second)) if second.txid > first.txid => {
             Ok(Metas { newest: second, slot: 1, older: Some(first) })
         }
+        // The second meta page is invalid, or its transaction is not newer than that of the first.
         (Some(first), older) => Ok(Metas { newest: first, slot: 0, older }),
         (None, Some(second)) => Ok(Metas { newest: second, slot: 1, older: None }),
         (None, None) => Err(BoltError::Corrupt {

@@ -220,7 +220,8 @@ impl Packing {
                 continue;
             }
 
-            // An inline bucket has no pages to pack.
+            // `next` is `None` if the bucket is finished. An inline bucket has no pages to pack,
+            // and `take` marks it as finished too.
             if let Some(from) = self.next.take()
                 && let Some(BucketRoot::Tree { root, .. }) = view.bucket(&self.bucket)?
             {
@@ -278,6 +279,7 @@ impl Shrinking {
         let has_gaps = free.pages() > GAP_PAGES_MIN.max(end / GAPS_ONE_IN);
         match free.first() {
             Some(first) if has_gaps && !self.has_slid => Stage::Slide(first..end),
+            // There are no free pages, or too few to be worth joining, or `slide` has already run.
             _ => Stage::Erase(Eraser::new(bolt)),
         }
     }
@@ -293,6 +295,9 @@ fn slide(
     pages: u64,
 ) -> Result<Option<Stage>, BoltError> {
     let start = bolt.space.free().skip_free(rest.start);
+
+    // `rest.end` is the end of the database when the stage began. Free pages may have been removed
+    // from that end since.
     if start >= rest.end.min(bolt.space.high_water) {
         let has_slid = true;
         return Ok(Some(Shrinking::stage(pages, has_slid)));

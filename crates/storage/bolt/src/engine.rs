@@ -188,7 +188,8 @@ impl Bolt {
     ///
     /// # Errors
     /// [`BoltError::Locked`] if the database is open elsewhere, [`BoltError::Corrupt`] if it is
-    /// corrupt, [`BoltError::Limit`] unless the page size is a power of two from 1 KiB to 32 MiB.
+    /// corrupt, [`BoltError::Limit`] unless the page size is a power of two from 1 KiB to 32 MiB,
+    /// [`BoltError::Io`] if a file operation fails.
     pub fn create_or_open(
         disk: &dyn Disk,
         path: &Path,
@@ -248,6 +249,9 @@ impl Bolt {
             store,
             meta,
             slot: metas.slot,
+            // If the other meta page is invalid, no older state must be kept intact. With the
+            // newest transaction number here, no freed page waits for that meta page to be
+            // overwritten.
             older_txid: metas.older.map_or(meta.txid, |older| older.txid),
             older_high_water: metas.older.map_or(0, |older| older.high_water.min(file_pages)),
             space,
@@ -259,8 +263,9 @@ impl Bolt {
         }
     }
 
-    /// Commits a batch of changes, which are durable when this method returns. Keys to delete need
-    /// not exist. A batch that changes nothing writes nothing.
+    /// Commits a batch of changes. They are durable when this method returns, unless
+    /// [`Options::no_sync`] is set. Keys to delete need not exist. A batch writes nothing if it has
+    /// no puts, deletes no existing row and creates no bucket.
     ///
     /// # Errors
     /// [`BoltError::Limit`] for a batch that breaks the rules of [`SortedBatch`]; in this case
@@ -329,6 +334,9 @@ impl Bolt {
         // `space` may already have dropped free pages from the end of the database, which the meta
         // page records only with the next commit. Until then, the total size includes those pages,
         // so they are counted as free.
+        //
+        // After a failed commit, `space` may instead describe a longer database than the meta page.
+        // `saturating_sub` and `min` keep the sizes from underflowing in that case.
         let trimmed = self.meta.high_water.saturating_sub(self.space.high_water);
         let freelist = self.stored_freelist.map_or(0, |(_, count)| count);
         let free_pages = self.space.unused_pages() + trimmed + freelist;
@@ -394,6 +402,7 @@ impl Bolt {
         let mut root_ops: Vec<Op> = Vec::with_capacity(buckets.len());
         for (name, ops) in buckets {
             let old = store.find(root, limit, name)?;
+            // The root tree of a valid file contains only buckets, so any other item is corruption.
             if old.as_ref().is_some_and(|(flags, _)| *flags != ITEM_BUCKET) {
                 return Err(store.corrupt(store.offset(root), "a bucket", "a row"));
             }
@@ -451,6 +460,8 @@ impl Bolt {
             freelist: NO_FREELIST,
             high_water: self.space.high_water,
             txid,
+            // The sum is unknown only if the meta page had none and the file was opened with
+            // `Unchecked::trust`. There is then no starting value to adjust.
             tree_sum: self.meta.tree_sum.map(|sum| sum ^ sum_change),
             ..self.meta
         };
@@ -560,6 +571,8 @@ pub(crate) fn require_length(store: &Store, meta: &Meta, file_bytes: u64) -> Res
         return Err(store.corrupt(0, format!("a transaction up to {TXID_MAX}"), meta.txid));
     }
 
+    // A corrupt page count can overflow the multiplication. Even an empty database has a root page
+    // after the two meta pages, so a count of two or less is corrupt too.
     let needed = meta.high_water.checked_mul(store.page_size as u64);
     if needed.is_some_and(|needed| needed <= file_bytes) && meta.high_water > FIRST_PAGE {
         return Ok(());
@@ -574,7 +587,8 @@ pub(crate) fn require_length(store: &Store, meta: &Meta, file_bytes: u64) -> Res
 /// file.
 fn older_pages(store: &Store, older: &Meta, used: &PageSet, file_bytes: u64) -> PageSet {
     // Pages are copied on write. So if the newest state uses a page too, it also uses the whole
-    // subtree below that page, and the walk can skip the subtree.
+    // subtree below that page, and the walk can skip the subtree. The older meta page was not
+    // checked against the length of the file, so its page count is capped.
     let limit = older.high_water.min(file_bytes / store.page_size as u64);
     let mut walk = Walk::new(store, limit);
     walk.skip = Some(used);

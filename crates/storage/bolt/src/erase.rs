@@ -76,7 +76,8 @@ impl Bolt {
     /// page, this method returns without erasing anything.
     ///
     /// # Errors
-    /// Like [`Bolt::commit`].
+    /// Like [`Bolt::commit`]. This includes a disk that is too full to overwrite a page, as can
+    /// happen on a copy-on-write file system.
     pub fn erase_unused(&mut self) -> Result<(), BoltError> {
         self.require_usable()?;
         self.attempt(|bolt| {

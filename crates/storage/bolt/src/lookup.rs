@@ -80,7 +80,8 @@ impl Branches {
 
 impl Cursor {
     /// Returns a cursor whose lookups fail with an I/O error of the kind `WouldBlock` where they
-    /// would have to wait for the device.
+    /// would have to wait for the device, or to read more than 128 KiB at once. This does not cover
+    /// the list of buckets, which a view reads at its first use, and for which it may wait.
     #[must_use]
     pub fn nonblocking() -> Self {
         Self { is_nonblocking: true, last_leaf: None }
@@ -152,7 +153,7 @@ impl Cursor {
         let mut bytes = self.read_pages(store, id, guess.min(available))?;
 
         // A header that claims more pages than are available is corrupt. `page_buffered` reports
-        // that.
+        // that. Decoding the header cannot fail, because at least one whole page was read.
         let needed = Header::decode(&bytes).map_or(1, |header| u64::from(header.overflow) + 1);
         if needed > guess && needed <= available {
             bytes = self.read_pages(store, id, needed)?;
@@ -180,7 +181,8 @@ fn child_for(branch: &Page, key: &[u8]) -> Result<PageId, PageError> {
     branch.child(branch.child_index(key)?)
 }
 
-/// Whether `key` lies between the first and the last key of a leaf.
+/// Whether `key` lies between the first and the last key of a leaf. The result is false for an
+/// empty leaf, and if one of the two keys is corrupt; the caller then searches from the root again.
 fn spans(leaf: &Page, key: &[u8]) -> bool {
     let Some(last) = leaf.count().checked_sub(1) else { return false };
     leaf.key(0).is_ok_and(|first| first <= key) && leaf.key(last).is_ok_and(|last| key <= last)

@@ -227,6 +227,7 @@ impl Tx<'_> {
             // leaf of several pages to save space. `cut_leaf` would split that leaf again, whereas
             // `moved_leaf` keeps the saving.
             Ok(merged) if unchanged => moved_leaf(merged.items, self.store.page_size),
+            // The rows have changed, or `merge_items` has failed, and `cut_leaf` reports its error.
             merged => self.cut_leaf(merged, position.page, position.rightmost)?,
         };
         self.free(page);
@@ -359,6 +360,7 @@ impl Tx<'_> {
     /// contains a large value, which is not worth rewriting. Such a neighbour is therefore used
     /// only if the node is a branch with a single child, which must not remain.
     fn join_at(&mut self, slots: &mut Vec<Slot>, index: usize) -> Result<bool, BoltError> {
+        // `join_sparse` calls this method only for a new node, so the `else` is never taken.
         let Slot::New(node) = &slots[index] else { return Ok(false) };
         let kind = kind_of(node);
         let must_join = node.is_lone();
@@ -368,6 +370,9 @@ impl Tx<'_> {
         let left_first = [index.checked_sub(1), Some(index)];
         for left in left_first.into_iter().flatten() {
             let other = if left == index { index + 1 } else { left };
+
+            // The last node has no next neighbour. If `load_for_join` returns true, the neighbour
+            // is in memory and its page is freed, so the merge must follow.
             if other >= slots.len() || !self.load_for_join(&mut slots[other], kind, must_join)? {
                 continue;
             }
@@ -382,7 +387,8 @@ impl Tx<'_> {
 
     /// Loads a node's neighbour into memory and frees its page, so that the two can be merged.
     /// Returns `false` and changes nothing if they must not be merged. With `must_join`, a
-    /// neighbour with overflow pages is accepted too.
+    /// neighbour with overflow pages is accepted too. A neighbour that is not of the kind `wanted`
+    /// is always refused. It exists only in a corrupt tree, because all leaves have the same depth.
     fn load_for_join(
         &mut self,
         slot: &mut Slot,
@@ -430,6 +436,7 @@ impl Tx<'_> {
         // A single leaf gets no page yet, because the caller may store a small bucket's leaf inside
         // the bucket's value instead.
         Ok(match nodes.pop().map(|node| node.body) {
+            // No node is left if all rows were deleted, or if a new bucket has no rows.
             None => Root::Leaf(Vec::new()),
             Some(Body::Leaf(items)) => Root::Leaf(items),
             Some(Body::Branch(children)) => match children.as_slice() {
@@ -571,6 +578,7 @@ fn merge_items(page: Option<&Page>, ops: &[Op], flags: u32) -> Result<MergedLeaf
     };
     let appended = match (old.last(), ops.first()) {
         (Some(last), Some((key, _))) => last.key < *key,
+        // The leaf has no rows yet, or there are no changes, as when the leaf is only moved.
         _ => true,
     };
     let created = page.is_none();

@@ -133,6 +133,7 @@ impl Leaves {
     }
 
     fn are_sparse(&self, page_size: usize) -> bool {
+        // `DenseLeaf` decides row by row, so packing can need more pages than the leaves have now.
         let gain = self.pages.saturating_sub(self.packed_pages + self.last.pages(page_size));
         gain > 0 && gain * GAIN_ONE_IN >= self.pages
     }

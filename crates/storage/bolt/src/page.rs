@@ -186,6 +186,7 @@ impl Page {
         let at = HEADER_BYTES + index * ELEMENT_BYTES;
         let element = self.bytes.get(at..).and_then(<[u8]>::first_chunk::<ELEMENT_BYTES>);
         let element = element.ok_or_else(|| PageError::new(at, "an element", "end of page"))?;
+        // An element has exactly four words, so reading one of them cannot fail.
         let word = |number: usize| u32_at(element, 4 * number).unwrap_or(0);
         let (flags, position, key_bytes, value_bytes) = match self.kind {
             Kind::Leaf => (word(0), word(1), word(2), word(3)),
@@ -202,6 +203,7 @@ impl Page {
             return Err(PageError::new(at, expected, format!("one that ends at {end}")));
         }
 
+        // All three positions are within the page, so they fit into a `usize`.
         let narrow = |position: u64| usize::try_from(position).unwrap_or(usize::MAX);
         let key = narrow(start)..narrow(middle);
         let value = narrow(middle)..narrow(end);

@@ -18,6 +18,8 @@ pub(crate) struct PageSet {
 impl PageSet {
     /// Creates an empty set for page numbers below `bound`.
     pub(crate) fn new(bound: PageId) -> PageSet {
+        // The conversion can fail only where `usize` has fewer than 64 bits. The set then has no
+        // room, and `insert` refuses every page.
         let words = usize::try_from(bound.div_ceil(64)).unwrap_or(0);
         PageSet { words: vec![0; words], bound, count: 0 }
     }

@@ -59,6 +59,8 @@ impl View {
             });
         }
 
+        // The part is empty if there are too few subtrees for all parts, or if `index` is not below
+        // `count`. `max(1)` keeps a `count` of 0 from dividing by zero.
         let start = |index: usize| (index * all.len()).div_ceil(count.max(1));
         let part = all.get(start(index)..start(index + 1)).unwrap_or_default();
         if part.is_empty() {

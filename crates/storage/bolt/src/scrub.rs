@@ -23,7 +23,7 @@ pub struct Scrubber {
 
 impl Scrubber {
     /// Reads the pages of the next rows, about `budget_bytes` of them. Returns the size of these
-    /// rows, or `None` if the pass has ended.
+    /// rows, or `None` if the pass has ended. A budget of 0 reads no row, and also yields `None`.
     ///
     /// # Errors
     /// [`BoltError::Io`] or [`BoltError::Corrupt`].
@@ -36,6 +36,9 @@ impl Scrubber {
 
         let mut bytes = 0;
         for bucket in uncached.buckets()? {
+            // Buckets come in ascending order, so earlier calls have finished those with smaller
+            // names. Once the budget is used up, the position must stay where it is for the next
+            // call.
             if bucket < self.bucket || bytes >= budget_bytes {
                 continue;
             }

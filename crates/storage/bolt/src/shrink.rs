@@ -71,7 +71,8 @@ impl Bolt {
         }
 
         // Moving pages does not shorten the file while a view of the database still reads pages at
-        // its end.
+        // its end. With `pages == 0`, the caller wants nothing moved, and `move_tail` needs at
+        // least 1.
         if pages == 0 || tail == TailState::WaitsForView {
             return Ok(0);
         }
@@ -157,6 +158,7 @@ impl Bolt {
                 return self.rewrite(&tail);
             }
             if bound == FIRST_PAGE {
+                // The whole database was searched, so searching further back cannot find more.
                 return Ok(0);
             }
 
@@ -252,6 +254,7 @@ impl Marker<'_> {
             }
 
             let (flags, name, value) = page.leaf_bytes(index).map_err(corrupt)?;
+            // An item that is not a bucket has no pages of its own that could need moving.
             if flags != ITEM_BUCKET {
                 continue;
             }
@@ -298,6 +301,8 @@ impl Marker<'_> {
             return Ok(self.note(id, run, marked));
         }
 
+        // `levels` was measured along the first children only. In a corrupt tree whose leaves
+        // differ in depth, this page may be a leaf after all, whose elements are not page numbers.
         let page = self.store.page(id, self.limit)?;
         if page.kind == Kind::Branch {
             for index in 0..page.count() {
@@ -312,6 +317,8 @@ impl Marker<'_> {
     /// If `marked` is true, records that page `id` must be rewritten. `run` is its length in pages,
     /// including overflow pages. Returns `marked`.
     fn note(&mut self, id: PageId, run: u64, marked: bool) -> bool {
+        // `insert` records the page. It returns false if a corrupt tree refers to the page twice,
+        // and the page is then counted only once.
         if marked && self.region.moved.insert(id) {
             self.region.pages += run;
             if self.region.range.contains(&id) {

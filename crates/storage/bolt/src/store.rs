@@ -149,6 +149,7 @@ impl Store {
         let corrupt = |at, expected: &str, found| {
             self.corrupt_page(page, PageError::new(at, expected, found))
         };
+        // A whole page was read, and a page is longer than its header, so this cannot fail.
         let header = Header::decode(&first)
             .ok_or_else(|| corrupt(0, "a page header", self.page_size as u64))?;
         if header.id != page {
@@ -243,6 +244,8 @@ impl Store {
             return Err(corrupt(FLAGS_AT, "a freelist page", u64::from(header.flags)));
         }
 
+        // Neither fallback to 0 below is ever used: each chunk has exactly 8 bytes, and a page has
+        // room for more than one word after its header.
         let mut words = bytes[HEADER_BYTES..]
             .chunks_exact(8)
             .map(|word| u64::from_le_bytes(word.try_into().unwrap_or([0; 8])));

@@ -50,6 +50,8 @@ type Buckets = BTreeMap<Bytes, BucketRoot>;
 impl Drop for Pinned {
     fn drop(&mut self) {
         let mut pins = self.store.pins();
+        // The entry always exists: `View::new` has counted this view in it, and only the last view
+        // of a transaction removes it.
         if let Some(pin) = pins.get_mut(&self.meta.txid) {
             pin.views -= 1;
             if pin.views == 0 {
@@ -306,6 +308,8 @@ impl View {
         if visiting.depth >= DEPTH_MAX {
             return Err(store.too_deep(id));
         }
+        // A scan can visit more pages than the database has only if corrupt branches refer to the
+        // same pages repeatedly.
         let Some(pages_left) = visiting.pages_left.checked_sub(1) else {
             let expected = format!("at most {} pages", meta.high_water);
             return Err(store.corrupt(store.offset(id), expected, "more"));
