@@ -35,7 +35,8 @@ pub struct Sizes {
 /// and waits until the member stops.
 ///
 /// # Errors
-/// Fails if there is no database, if it is corrupt, or if the copy cannot be written.
+/// Fails if there is no database, if a page that is read is corrupt, or if the copy cannot be
+/// written. The combined checksum of all pages, which reveals a lost write, is not verified.
 pub fn run(data_dir: &Path, waiting: &mut dyn FnMut(&Path)) -> Result<Sizes, BackupError> {
     run_on(disk_for_member(data_dir).as_ref(), data_dir, waiting)
 }
@@ -58,6 +59,9 @@ pub fn run_on(
 
     // `database` holds the lock until the copy has replaced the file, so no member can start and
     // write to the old file meanwhile.
+    //
+    // An interrupted run may have left a copy, so remove it. If the removal fails and a copy
+    // exists, `write` reports an error, because it needs a new file.
     let copy = paths.snap.join(COPY_NAME);
     let _ = disk.remove_file(&copy);
     let written = write(disk, &database.view(), &copy).and_then(|after| {
@@ -79,6 +83,8 @@ fn open(
     let mut is_told = false;
     loop {
         match Unchecked::create_or_open(disk, db, bolt::Options::default()) {
+            // Another process, normally the member, has the database open. Wait for it without a
+            // limit.
             Err(BoltError::Locked) => {}
             opened => return Ok(opened?),
         }

@@ -71,7 +71,8 @@ pub fn run(
         .map(|suffix| PathBuf::from(OsString::from_iter([path.as_os_str(), suffix.as_ref()])));
 
     // Temporary files for this path may exist already. If another restore holds the lock, it is
-    // still writing them. Otherwise an interrupted restore left them, and they can be deleted.
+    // still writing them. Otherwise an interrupted restore left them, and they can be deleted. If
+    // the attempt to lock fails with an error, the restore goes on without the lock.
     let lock = disk
         .open(&lock_path, OpenMode::CreateOrOpen)
         .map_err(BackupError::io("create", &lock_path))?;
@@ -80,7 +81,8 @@ pub fn run(
     }
 
     // If an object is unusable, the plan may find another way to the same state. The replay then
-    // starts over with an empty database.
+    // starts over with an empty database. `avoid` removes the object from the plan, so each retry
+    // has fewer objects to choose from, and the loop ends.
     let remove = |paths: &[&PathBuf]| paths.iter().for_each(|path| drop(disk.remove_file(path)));
     let result = loop {
         remove(&[&replayed, &packed]);

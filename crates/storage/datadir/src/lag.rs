@@ -37,7 +37,8 @@ pub enum Lag {
 
 impl Lag {
     /// Checks whether a database file lacks writes that are in its member's WAL. Returns `None` if
-    /// the file is up to date, is missing, or is a snapshot with a checksum.
+    /// the file is up to date or is a snapshot with a checksum. Also returns `None` if the path is
+    /// missing, cannot be examined, or is not a regular file.
     #[must_use]
     pub fn of(file: &Path) -> Option<Self> {
         let metadata = std::fs::metadata(file).ok()?;
@@ -84,6 +85,7 @@ fn compare(file: &Path, member_dir: &Path) -> Result<Option<Lag>, BackupError> {
 /// Whether an entry is a v2 write. Writes under `/0/` do not count: they describe the old cluster,
 /// which a restore replaces anyway.
 fn is_v2_write(entry: &Entry) -> bool {
+    // Empty entries, v3 requests and data that cannot be decoded are not v2 writes.
     let Ok(EntryPayload::V2(request)) = decode_payload(&entry.data) else { return false };
     entry.entry_type == EntryType::Normal
         && matches!(request.method.as_str(), "PUT" | "POST" | "DELETE")

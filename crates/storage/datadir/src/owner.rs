@@ -22,6 +22,8 @@ pub fn disk_for_member(data_dir: &Path) -> Arc<dyn Disk> {
 /// the directory `member/snap` in `source`, the nearest existing parent of `data_dir`.
 #[must_use]
 pub fn disk_for_copy(data_dir: &Path, source: &Path) -> Arc<dyn Disk> {
+    // `absolute` fails if the path is empty or the working directory cannot be determined. The
+    // empty path that replaces it does not exist, so only `source` can then provide an owner.
     let data_dir = std::path::absolute(data_dir).unwrap_or_default();
     let above = data_dir.ancestors().find(|dir| dir.exists()).unwrap_or(&data_dir);
     Arc::new(OwnerDisk::like(&[&data_dir, &Paths::new(source, None).snap, above]))

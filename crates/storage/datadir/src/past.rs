@@ -62,6 +62,8 @@ impl Source {
 
     /// Reads snapshot and log. If `at_most` is given, snapshots with a higher index are ignored.
     pub(crate) fn read(&self, at_most: Option<LogIndex>) -> Result<Past, BackupError> {
+        // A missing or unreadable directory is reported at once and by name, without the retries
+        // below.
         for dir in [&self.snap, &self.wal] {
             drop(self.disk.list(dir).map_err(BackupError::io("open", dir))?);
         }
@@ -79,7 +81,7 @@ impl Source {
     }
 
     /// Reads the entries after the last committed snapshot record in the WAL, whether or not that
-    /// snapshot has a `.snap` file.
+    /// snapshot has a `.snap` file. If there is no such record, reads the log from its beginning.
     pub(crate) fn entries_after_last_record(&self) -> Result<Vec<Entry>, BackupError> {
         let record = Wal::valid_snapshots(self.disk.as_ref(), &self.wal)?.pop().unwrap_or_default();
         Ok(Wal::read(self.disk.as_ref(), &self.wal, record)?.entries)
@@ -101,6 +103,8 @@ impl Source {
         });
         let replay = Wal::read(disk, &self.wal, start)?;
 
+        // The WAL stores entries before the hard state that comes with them. If a write was cut
+        // short between the two, the last entry can have a higher term than the hard state.
         let last_term = replay.entries.last().map_or(0, |entry| entry.term);
         Ok(Past {
             snapshot,

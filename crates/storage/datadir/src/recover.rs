@@ -65,8 +65,9 @@ impl Found {
             return Self::read_directory(disk, path, wal_dir);
         }
 
-        // Anything that is not a directory must be a saved database. It contains only applied
-        // entries, so its last entry is committed.
+        // The path cannot be listed: it is a file, or missing, or a directory that cannot be read.
+        // It is taken for a saved database, and opening or reading it reports the other two cases.
+        // A saved database contains only applied entries, so its last entry is committed.
         drop(disk.open(path, OpenMode::Read).map_err(BackupError::io("open", path))?);
         let (index, term, revision, keys) = read_database(disk.as_ref(), path)?;
         Ok(Self {
@@ -92,7 +93,8 @@ impl Found {
     /// The database is missing or corrupt.
     pub fn salvage(disk: &Arc<dyn Disk>, path: &Path) -> Result<Self, BackupError> {
         // `commit_index` is at least the index of the database's last entry. A log that ends before
-        // it lacks committed entries, so the database is read alone.
+        // it lacks committed entries, so the database is read alone. `ok()` gives every error the
+        // same result: a corrupt log, but also an I/O error, an empty log or a running member.
         let whole = Self::read(disk, path, None).ok();
         match whole.filter(|found| found.last_index >= found.commit_index) {
             Some(found) => Ok(found),
@@ -107,6 +109,10 @@ impl Found {
     ) -> Result<Self, BackupError> {
         let source = source_at(disk, path, wal_dir);
         let db = source.snap.join("db");
+
+        // A directory without a database counts as one whose database has applied no entry. With
+        // the index 0, all its snapshots are ignored below, so its log must begin at the first
+        // entry.
         let is_there = disk.exists(&db).map_err(BackupError::io("stat", &db))?;
         let lock = if is_there { Some(lock(disk.as_ref(), &db)?) } else { None };
         let (index, _, revision, keys) =
@@ -283,6 +289,7 @@ impl Recovery {
         let mut replay =
             Replay::begin(file, settings, tree::base(&past)?, None, Compacted::Pending)?;
 
+        // A restored saved database has no entries after its snapshot, and so nothing to catch up.
         if !past.entries.is_empty() {
             let flow = replay.apply_all(past.entries)?;
             assert!(flow.is_continue(), "a replay without a last revision ended early");

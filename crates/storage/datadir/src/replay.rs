@@ -223,6 +223,8 @@ impl Replay {
                     }
 
                     // Copy the key, because a slice of the row would keep the whole row in memory.
+                    // If the value cannot be decoded, `extend` adds nothing, so the row stays in
+                    // the file.
                     let key = mvcc::kv::key_of(value).map(|key| Bytes::copy_from_slice(&key));
                     rows.extend(key.map(|key| (revision, is_tombstone, key)));
                     ControlFlow::Continue(())

@@ -136,6 +136,9 @@ pub(crate) fn restore(
 
     let database = Unchecked::create_or_open(disk.as_ref(), &db, bolt::Options::default())?;
     let rows = Rows(database.view());
+
+    // If Go's etcd was the last to write the database, the database has no current v2 tree. The new
+    // cluster then starts with a tree that has only its members.
     let tree = with_members(tree::of_rows(&rows)?.unwrap_or_default(), &initial_members.members);
     let revision = rows.revision()?;
 
@@ -231,6 +234,9 @@ pub fn checksum(disk: &dyn Disk, path: &Path) -> Result<[u8; 32], BackupError> {
 /// different results rare.
 #[must_use]
 pub fn raise_past(revision: Revision, seen: u64) -> i64 {
+    // `seen` is 0 if it is unknown, and the gap must not be negative. The upper limit keeps the
+    // sums below from overflowing, and `max` keeps `clamp` from panicking if `revision` is above
+    // it.
     let seen = seen.cast_signed().clamp(revision.0, REVISION_MAX.max(revision.0));
     let gap = seen - revision.0;
     let rounded_gap = (gap + RAISE_DEFAULT / 2) / RAISE_DEFAULT * RAISE_DEFAULT;
@@ -240,7 +246,8 @@ pub fn raise_past(revision: Revision, seen: u64) -> i64 {
 /// Describes the cluster that wrote a saved database. The caller fills in the new cluster's fields.
 fn origin(rows: &Rows) -> Result<Origin, BackupError> {
     let (LogIndex(index), Term(term)) = rows.position()?;
-    // Only etch records the cluster ID in its database. The ID 0 stands for Go's etcd.
+    // Only etch records the cluster ID in its database. The ID 0 stands for Go's etcd, which
+    // includes a database of etch to which Go's etcd has since applied entries.
     let source = rows.v2_position()?.map_or(ClusterId(0), |position| position.cluster_id);
     Ok(Origin {
         source: source.0,
