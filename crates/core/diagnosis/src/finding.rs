@@ -18,7 +18,8 @@ pub enum Severity {
 use Severity::{Critical, Unknown, Warning};
 
 impl Severity {
-    /// Returns the severity of a finding.
+    /// Returns the severity of a finding. A name that this release does not know counts as
+    /// [`Severity::Unknown`].
     #[must_use]
     pub fn of(finding: &Finding) -> Self {
         [Critical, Warning].into_iter().find(|it| it.name() == finding.severity).unwrap_or(Unknown)
@@ -373,6 +374,8 @@ fn advice(failure: &str) -> &'static str {
         "unreachable" => "Check that its machine runs, and the route to it.",
         "name" => "Check the DNS record of its host name.",
         "tls" => "Check the dates, names and CA of the certificates.",
+        // The failure is `other`, which covers every remaining error, such as a connection that
+        // breaks or a response from the wrong server. An unknown failure name ends here too.
         _ => "Read its log, and check that nothing else uses its port.",
     }
 }

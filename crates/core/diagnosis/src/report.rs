@@ -110,6 +110,8 @@ impl Syncs {
     /// Returns the mean duration of the syncs after `earlier`, or `None` if there were too few.
     #[must_use]
     pub fn mean_ms_since(self, earlier: Self) -> Option<u64> {
+        // Both counters only grow while a member runs. They are below `earlier` only if the member
+        // has restarted since that reading, and the difference then means nothing.
         let count = self.count.checked_sub(earlier.count).filter(|count| *count >= SYNCS_MIN)?;
         u64::try_from(self.total.checked_sub(earlier.total)?.as_millis() / u128::from(count)).ok()
     }

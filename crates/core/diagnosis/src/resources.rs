@@ -82,6 +82,9 @@ fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {
     let fill = |member: &&'a MemberState| {
         // Go's etcd counts the whole database file against the quota, etch only the pages in use.
         let bytes = if member.is_go { member.database_bytes } else { member.used_bytes };
+
+        // A member is skipped if its quota is negative, which means that it has none, or if its
+        // quota is 0 because it could not be read.
         let percent = bytes.saturating_mul(100).checked_div(member.quota_bytes.try_into().ok()?)?;
         Some((*member, percent))
     };
@@ -100,6 +103,8 @@ fn clocks<'a>(roster: &Roster<'a>) -> Vec<Problem<'a>> {
     };
     let mut clocks: Vec<_> = roster.seats.iter().filter_map(bounds).collect();
     clocks.sort_by_key(|(_, bounds)| *bounds);
+
+    // The list is empty if no member's clock could be read.
     let Some(&(median, (low, high))) = clocks.get(clocks.len() / 2) else { return Vec::new() };
 
     let skew = |(member, (from, to)): (_, (i64, i64))| {
@@ -145,6 +150,8 @@ fn archive<'a>(members: &[&'a MemberState], roster: &Roster<'a>) -> Option<Probl
 
     let ArchiveProgress { safe_unix_ms, unix_ms, lag_max_ms, .. } = *progress;
     let limit_ms = if lag_max_ms > 0 { lag_max_ms } else { ARCHIVE_LAG_MAX_MS };
+    // `safe_unix_ms` is 0 while the writer knows of no time that can be restored. There is then
+    // no lag to measure.
     let is_behind = safe_unix_ms > 0 && unix_ms.saturating_sub(safe_unix_ms) > limit_ms;
     (is_behind || !progress.error.is_empty()).then_some(Problem::Archive(writer, progress))
 }

@@ -191,7 +191,9 @@ impl<'a> Roster<'a> {
         if !self.runs(seat) {
             return match seat.impostor {
                 Some(_) => Foreign,
-                // A member that was added has no name until its first start.
+                // A member from `member add` has no name until its first start. An initial
+                // member, or a member that the leader has added automatically, has a name
+                // from the beginning, and so counts as down even if it has never started.
                 None if seat.member.name.is_empty() => NotStarted,
                 None => Down,
             };
@@ -213,9 +215,9 @@ impl<'a> Roster<'a> {
         } else if seat.report().is_some_and(|report| report.connected.is_some()) {
             Active
         } else {
+            // The member seems to run, but has sent no report, or a report without its connections.
             // The number of voters that may fail (`may_fail`) is computed from the connections
-            // between the active voters. So a member whose connections are unknown must not count
-            // as active.
+            // between the active voters. So such a member must not count as active.
             Unchecked
         }
     }
@@ -302,6 +304,8 @@ impl<'a> Roster<'a> {
     fn member_problem(seat: &Seat<'a>) -> Option<Problem<'a>> {
         let member = seat.member;
         let gap = seat.observation.map_or(&member.failure_text, |observation| &observation.gap);
+        // A seat with an impostor is not always `Foreign`. If the real member seems to run
+        // elsewhere (see `runs`), the seat can be `Unchecked`, with the impostor as the detail.
         let detail = seat.impostor.as_ref().unwrap_or(gap).clone();
 
         Some(match seat.participation {

@@ -57,6 +57,8 @@ impl Peer {
             // a raft connection. So it is not down.
             "" | Self::UNCONNECTED => Participation::Leaderless,
             Self::FOREIGN => Participation::Foreign,
+            // The request to the member has failed for any of the reasons in
+            // `MemberState::failure`, such as a refused connection, a timeout or a TLS error.
             _ => Participation::Down,
         };
         MemberState {
@@ -124,6 +126,8 @@ pub fn waiting_cluster(endpoints: &[(String, Waiting)]) -> MembersResponse {
         let problem = match member.failure.as_str() {
             "" => continue,
             Peer::FOREIGN => Problem::ClusterMismatch(member),
+            // The member is unreachable, or responds without a raft connection (`UNCONNECTED`).
+            // `finding::missing` tells the two cases apart.
             _ => Problem::Missing(member),
         };
         cluster.findings.push(problem.describe());
@@ -131,6 +135,7 @@ pub fn waiting_cluster(endpoints: &[(String, Waiting)]) -> MembersResponse {
 
     let voters = cluster.members.iter().filter(|member| !member.is_learner).count();
     let voters = u32::try_from(voters).unwrap_or(u32::MAX);
+    // The list has no members if every waiting member knows a leader; see `Waiting::members`.
     if voters > 0 {
         cluster.quorum = Some(Quorum { voters, active: 0, needed: voters / 2 + 1, may_fail: 0 });
     }
