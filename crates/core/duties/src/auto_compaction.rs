@@ -63,6 +63,7 @@ impl AutoCompaction {
             }
         };
 
+        // The target is zero or negative while the store has no more revisions than must be kept.
         let is_due = target > Revision::ZERO && now >= self.compacted_at + interval;
         is_due.then_some(target)
     }
@@ -93,7 +94,8 @@ impl AutoCompaction {
         self.compacted_at = now;
     }
 
-    /// Returns the last revision that was recorded up to `time`, and forgets earlier ones.
+    /// Returns the last revision that was recorded up to `time`, and forgets earlier ones. Returns
+    /// `None` if even the first sample was taken after `time`.
     fn revision_at(&mut self, time: Duration) -> Option<Revision> {
         let last = self.samples.partition_point(|(at, _)| *at <= time).checked_sub(1)?;
         self.samples.drain(..last);

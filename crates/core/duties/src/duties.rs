@@ -160,8 +160,8 @@ impl Duties {
     }
 
     /// Returns how many v2 nodes the next SYNC entry may remove. The limit starts small, and
-    /// doubles each time that an entry reaches it. So the leader keeps up with the expiring nodes
-    /// even if entries are slow to commit.
+    /// doubles each time that an entry reaches it, up to [`limits::V2_EXPIRE_MAX`]. So the leader
+    /// keeps up with the expiring nodes even if entries are slow to commit.
     #[must_use]
     pub fn v2_batch_size(&self) -> usize {
         self.leading.map_or(limits::V2_EXPIRE_MIN, |leading| leading.v2_batch_size)
@@ -198,6 +198,8 @@ impl Duties {
             Some(target) if Some(target) < self.versions.cluster => {
                 self.propose(Some(set_cluster_version(target, self.versions)))
             }
+            // No downgrade is in progress, the cluster version is already at or below the target,
+            // or the cluster has no version yet.
             _ => Vec::new(),
         }
     }
@@ -226,6 +228,8 @@ impl Duties {
             (Some(Leading { term, .. }), Some(proposal)) => {
                 vec![Action::Propose { term, proposal }]
             }
+            // There is nothing to propose, or this member is not the leader. For example, it may
+            // have lost its leadership while it waited for the members' versions.
             _ => Vec::new(),
         }
     }
@@ -293,7 +297,9 @@ fn next_version(
     // higher version, and the v2 API is not needed.
     let next = match lowest {
         Some(lowest) if all_known && !settings.v2_enabled => lowest,
+        // The version of some member is unknown, or the v2 API is enabled.
         Some(lowest) => lowest.min(BASELINE),
+        // No version could be parsed, not even this member's own, which the caller always includes.
         None => BASELINE,
     };
 
