@@ -53,7 +53,8 @@ pub(crate) enum Address {
 
 impl Address {
     /// Compares the settings with the data. `members` are the members that raft would contact, and
-    /// this member.
+    /// this member. The list is empty if neither the log nor the caller names any member yet. There
+    /// is then no address that could disagree with the settings, so the result is `Known`.
     pub(crate) fn of(resident: &Resident, membership: &Membership, members: &[Identity]) -> Self {
         let Resident { own, listed, .. } = resident;
 
@@ -94,6 +95,10 @@ impl Address {
             // The cluster expects the member here, for example after `member update`.
             (Self::New | Self::Copied, _) if is_confirmed => Self::Known,
             (Self::New, Occupant::Original(_)) => Self::Copied,
+            // `New` stays until the address is confirmed or the original responds. `Copied` stays
+            // even if the original has stopped responding, and a confirmation does not end
+            // `Swapped`. `Known` stays even if an original responds; `Situation::classify` then
+            // ends the start.
             _ => self.clone(),
         }
     }

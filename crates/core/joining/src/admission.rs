@@ -99,6 +99,7 @@ pub fn next_change(
         let is_learner = membership.learners().count() < membership.max_learners;
         if !is_learner {
             check_direct_vote(membership, own, present, silent_for)?;
+            // This cannot fail, because `check_direct_vote` refuses every standby.
             assert!(own.wants_vote, "standby {} would join as a voter", newcomer.id);
         }
         return Ok(Change::Add(Member { is_learner, ..newcomer.to_member() }));
@@ -116,6 +117,10 @@ pub fn next_change(
         // address needs no such wait, because the newcomer responds there.
         Err(AdmissionError::Silent(old.label()))
     } else {
+        // The old member does not run, and one of three cases applies. It has the newcomer's name
+        // and URL. Or it has the newcomer's URL and no name, because it comes from `member add` and
+        // has never started. Or it has the newcomer's name at another address, and has been
+        // unreachable for `SILENCE`.
         Ok(Change::Remove(old.id))
     }
 }

@@ -100,11 +100,13 @@ impl Damaged {
                     "{damage}; it is replaced once the other members have a quorum{failures}"
                 ));
             }
+            // This member has listened long enough, and no responder has data that names a voter.
             None => format!("{damage}{failures}. {}", self.last_resort(round)),
         };
 
         match self.salvageable {
             Some(_) => self.resident.recover_or_wait(Ending::Salvage, &reason, offer),
+            // Nothing can be recovered from these files, so `--recover-from` has no effect here.
             None => Action::Wait(reason),
         }
     }

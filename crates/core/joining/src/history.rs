@@ -69,6 +69,9 @@ impl Stored {
     #[must_use]
     pub fn known_fingerprint(&self) -> Option<u64> {
         match self.source_log.fingerprint {
+            // A fingerprint of 0 does not prove "never restored" in two cases: the cluster was made
+            // from other data without a recorded fingerprint, as by etch 0.5, or this member has
+            // not received the cluster's data yet.
             0 if self.origin.is_some() || self.committed.members.is_empty() => None,
             fingerprint => Some(fingerprint),
         }

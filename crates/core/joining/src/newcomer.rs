@@ -114,6 +114,7 @@ impl Newcomer {
         receivers.extend(self.unlisted.clone());
         receivers.remove(&self.own.name);
         // Only the leader can admit this member, and `--initial-cluster` may lack the leader.
+        // `take` forgets the leader, so it is added only if the last round has named it.
         if let Some(Identity { name, peer_urls, .. }) = self.leader.take() {
             receivers.entry(name).or_insert(peer_urls);
         }
@@ -154,7 +155,8 @@ impl Newcomer {
 
         // If the operator has run `member add` for this member's URLs, take the ID that the command
         // has reserved. The added voter may have cost the cluster its quorum, and then there is no
-        // leader that could admit this member under the ID that it chose itself.
+        // leader that could admit this member under the ID that it chose itself. A member with a
+        // stored plan is offered no such ID, because its hello does not set `takes_reservation`.
         if !self.is_round_stale
             && let Some((id, plan)) = reserved_place(round)
         {
@@ -288,6 +290,8 @@ impl Newcomer {
                     ". If the missing members will not return, start them empty, or run `etcdutl recover` on {name}"
                 )
             }
+            // No responder has data, so only a plan shows that the cluster exists. Or the responder
+            // knows a leader, which has sent no decision. The operator needs no remedy here.
             _ => String::new(),
         };
         format!(
@@ -316,7 +320,8 @@ impl Newcomer {
         let own = self.describe();
         let mut voters = BTreeMap::new();
         for name in self.listed.keys() {
-            // The round has no entry for this member itself.
+            // The round has no entry for this member itself. The `else` branch cannot be reached,
+            // because a round with a failed request has already been refused above.
             let Ok(Reply { from, state, .. }) = round.get(name).map_or(Ok(&own), Result::as_ref)
             else {
                 continue;
@@ -342,6 +347,9 @@ impl Newcomer {
                         voters.insert(name, (from.clone(), obstacle));
                     }
                 }
+                // The responder has another `--initial-cluster`, or another name than the list
+                // gives for its address. It cannot be `Running`, because `decide` calls this
+                // function only if no responder has data.
                 _ => {
                     return Err(format!(
                         "{name} has a different --name or --initial-cluster; give all members the same list"

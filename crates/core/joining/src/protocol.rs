@@ -244,7 +244,8 @@ impl Running {
         }
     }
 
-    /// The position of the last write, or the commit position if the member does not report it.
+    /// An upper bound for the position of the last write. A member that runs etch 0.5 does not
+    /// report it. The result is then the commit position, which may be below the last write.
     pub(crate) fn last_write(&self) -> (Term, LogIndex) {
         self.last_write.unwrap_or((self.committed_term, self.committed))
     }

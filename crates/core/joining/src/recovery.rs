@@ -55,7 +55,8 @@ impl Survivors {
 
         // Rank by the last write in each log. The commit index on disk can lag behind an
         // acknowledged write, so ranking by it could put a member without that write first.
-        // The term of a damaged member's last entry is unknown, and counts as the highest.
+        // The term of a damaged member's last entry is unknown, and counts as the highest. For
+        // a member with intact data, `last_write` is only an upper bound.
         let last_writes =
             replies.iter().filter_map(|reply| reply.running()).map(Running::last_write);
         let last_terms = last_writes.map(|(term, _)| term);
@@ -79,7 +80,8 @@ impl Survivors {
             .map(|((_, committed), member)| (committed, member.clone()))
             .collect();
 
-        // The offer records only the members with intact data, whose last writes are known.
+        // The offer records only the members with intact data, which report a position for their
+        // last writes.
         let intact = || replies.iter().filter_map(|reply| Some((reply.from.id, reply.running()?)));
         let last_writes = intact().map(|(id, state)| (id, state.last_write())).collect();
         let offer = intact().next().map(|(_, state)| Offer { cluster: state.cluster, last_writes });
@@ -117,6 +119,7 @@ impl LostMajority {
     pub(crate) fn find(own: &Reply, round: &Round) -> Option<Self> {
         let replies = || round.values().flatten().chain([own]);
         let running = || replies().filter_map(Reply::active);
+        // Without a member that has data and takes part in its cluster, the voters are unknown.
         let newest @ Running { voters, .. } = running().max_by_key(|state| state.committed)?;
 
         // If a member has a leader, a quorum exists. If members began from different data, for

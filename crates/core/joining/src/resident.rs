@@ -193,6 +193,8 @@ impl Resident {
         };
         if must_stop || has_forked {
             let rivals = survey.rivals(has_forked);
+            // This member stops only because of a member of another cluster, or a member with a
+            // later membership. `rivals` returns both kinds, so the list cannot be empty.
             assert!(!rivals.is_empty(), "a conflict without rivals would not fence the next start");
             let has_diverged = false;
             return Action::End(Ending::Conflict(Conflict::new(rivals, has_diverged)));
@@ -214,6 +216,7 @@ impl Resident {
         // reason here too, because it tells the operator what to do.
         match survey.others().find_map(|(_, state)| state.fence.and(state.verdict.clone())) {
             Some(Verdict::Pending(reason)) if local.leader.is_none() => Action::Wait(reason),
+            // This member has a leader, or no member that stays out has given a reason.
             _ => Action::Run(Precautions::default()),
         }
     }

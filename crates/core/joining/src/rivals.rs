@@ -88,6 +88,8 @@ impl<'a> Survey<'a> {
         // Take the voters from the most advanced member. A member that is being repaired may
         // have an empty list of voters, which says nothing about the quorum.
         let newest = self.side(member).map(|(_, state)| state).max_by_key(|state| state.committed);
+        // The side is never empty: `member` is this member or a responder, and so is on its own
+        // side.
         let newest = newest.unwrap_or(member);
         let running_voters: BTreeSet<_> = self
             .side(member)
@@ -262,6 +264,8 @@ impl<'a> Survey<'a> {
     /// and needs none of that member's writes: it either has them, or the operator has knowingly
     /// given them up.
     fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
+        // The position is only an upper bound, so the result may be false although no write is
+        // missing. For members that run etch 0.5, see `Running::last_write`.
         let last_write = member.last_write();
         self.side(successor).any(|(_, state)| {
             let is_waived = state.waived.get(&id).is_some_and(|waived| last_write <= *waived);
@@ -288,7 +292,7 @@ impl<'a> Survey<'a> {
         // If the rival does not respond, the conflict continues, unless the operator has dropped
         // the rival from `--initial-cluster`.
         let Some(Ok(reply)) = self.round.get(name) else { return self.listed.contains_key(name) };
-        // The rival no longer has usable data.
+        // The rival no longer has usable data: it is empty, or it cannot open its files.
         let Some(state) = reply.running() else { return false };
         // The rival responds, but `--initial-cluster` no longer names it, and `Survey::others`
         // ignores it as unrelated to this member.

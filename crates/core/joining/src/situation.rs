@@ -196,6 +196,7 @@ fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<
     // membership lacks it. That member may have joined later, and so have newer data.
     let is_awaited = |(name, urls): &(&String, &Vec<String>)| match round.get(*name) {
         Some(Ok(reply)) => reply.active().is_some_and(has_to_stop),
+        // The request has failed, or the round has no entry for the member.
         _ => members.iter().all(|member| member.name != **name && !member.has_url_in(urls)),
     };
 
@@ -231,6 +232,8 @@ fn swapped(findings: &Findings<'_>, owner: &str) -> Action {
     // For `--set-aside`, name the member whose name and peer URL the process uses, and not the ID
     // in the data. If the data was cloned from a healthy member, the ID in the data would make that
     // member discard its data too.
+    // A process whose data was moved, and not swapped, uses no other member's name and peer URL.
+    // It is named by its own ID.
     let place = |process: &Identity| place_of(process, findings.membership).unwrap_or(process.id);
     let others: String =
         displaced(survey).map(|reply| format!(",{}", place(&reply.from))).collect();

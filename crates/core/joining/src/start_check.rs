@@ -95,6 +95,7 @@ impl StartCheck {
         // show the remedy to the operator too.
         state.verdict = if state.fence.is_some() {
             let name = &self.resident.own.name;
+            // `reason` is `None` until the first round has ended.
             self.reason.as_ref().map(|reason| Verdict::Pending(format!("{name} reports: {reason}")))
         } else {
             state.removed.contains(&hello.from.id).then_some(Verdict::Removed)
@@ -223,6 +224,8 @@ impl StartCheck {
         action
     }
 
+    /// Whether this round may query the addresses in the member's data. It always may, unless the
+    /// member runs at a new address; see [`LOOKUP_ROUNDS`].
     fn is_lookup_due(&self) -> bool {
         !self.has_new_address() || self.rounds.is_multiple_of(LOOKUP_ROUNDS)
     }
