@@ -60,7 +60,8 @@ pub fn parse_context(text: &[u8]) -> Result<(Member, bool), JsonError> {
 }
 
 /// Decodes the value that the database stores under the key `downgrade`. Returns the target
-/// version, or `None` if no downgrade is in progress.
+/// version, or `None` if no downgrade is in progress. A malformed value or target version is not
+/// reported as an error, but also gives `None`.
 #[must_use]
 pub fn downgrade_target(row: &[u8]) -> Option<crate::ClusterVersion> {
     let info: serde_json::Value = serde_json::from_slice(row).ok()?;
@@ -84,6 +85,7 @@ pub fn members_to_json<'a>(members: impl IntoIterator<Item = &'a Member>) -> Byt
 /// # Errors
 /// The input is not an array of members.
 pub fn members_from_json(text: &[u8]) -> Result<Vec<Member>, JsonError> {
+    // Go encodes a list that is nil as `null`, which counts as an empty list.
     let members = parse::<Option<Vec<MemberJson>>>("member list", text)?.unwrap_or_default();
     Ok(members.into_iter().map(MemberJson::into_member).map(|(member, _)| member).collect())
 }
@@ -241,6 +243,7 @@ fn parse_object<'a, T: Deserialize<'a>>(
     shape: &'static str,
     text: &'a [u8],
 ) -> Result<T, JsonError> {
+    // A blank text passes this check, and `parse` refuses it.
     if text.trim_ascii_start().first().is_some_and(|byte| *byte != b'{') {
         let source = serde::de::Error::custom("not an object");
         return Err(JsonError { shape, source });

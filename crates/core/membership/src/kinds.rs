@@ -52,7 +52,9 @@ impl Kind {
         Self { fields, go: Some(minor), etch: [0; 3], is_proposed: true }
     }
 
-    /// Returns the kind of an encoded `InternalRaftRequest`; `None` if it has no v3 request.
+    /// Returns the kind of an encoded `InternalRaftRequest`; `None` if it has no v3 request, or is
+    /// malformed before that request. A request of an unlisted type has a kind too, which no
+    /// release supports.
     #[must_use]
     pub fn of(data: &[u8]) -> Option<&'static Self> {
         let (field, _) = delimited_fields(data).find(|(field, _)| !OTHER_FIELDS.contains(field))?;

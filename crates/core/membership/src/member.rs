@@ -30,8 +30,9 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// Whether the member is a learner, which receives the log but has no vote.
     pub is_learner: bool,
-    /// Name of the member; empty until the member has started and announced ("published") its name
-    /// to the cluster through a log entry.
+    /// Name of the member. For a member from `member add`, it is empty until the member has started
+    /// and announced ("published") its name to the cluster through a log entry. An initial member,
+    /// or a member that the leader has added automatically, has its name from the beginning.
     pub name: String,
     /// URLs at which clients reach this member; empty until the member has started and announced
     /// them to the cluster through a log entry.
@@ -39,15 +40,15 @@ pub struct Member {
 }
 
 impl Member {
-    /// Returns whether the member has published its name and client URLs; etcd then calls the
-    /// member "started".
+    /// Returns whether the member has a name; etcd then calls the member "started". This proves a
+    /// start only for a member from `member add`; see [`Member::name`].
     #[must_use]
     pub fn is_started(&self) -> bool {
         !self.name.is_empty()
     }
 
-    /// Returns the text that identifies the member in messages for users: `"NAME" (ID)`. A member
-    /// that has not started has no name yet, so its peer URLs take the place of the name.
+    /// Returns the text that identifies the member in messages for users: `"NAME" (ID)`. If the
+    /// member has no name yet, its peer URLs take the place of the name.
     #[must_use]
     pub fn label(&self) -> String {
         let name = if self.is_started() { self.name.clone() } else { self.peer_urls.join(",") };
@@ -108,7 +109,8 @@ impl Membership {
     ///
     /// # Errors
     /// The reason for refusing the change. The caller must then tell raft that the configuration
-    /// does not change.
+    /// does not change. The exception is [`MembershipError::BadContext`], after which the member
+    /// must stop.
     pub fn validate(&self, change: &ConfChange) -> Result<Change, MembershipError> {
         // The ID 0 stands for "no member".
         let id = NodeId(change.node_id);
@@ -166,6 +168,7 @@ impl Membership {
     /// the same result.
     #[must_use]
     pub fn update_context(&self, id: NodeId, peer_urls: &[String]) -> Bytes {
+        // For an unknown ID the flag does not matter, because `validate` refuses the change.
         let is_learner = self.members.get(&id).is_some_and(|member| member.is_learner);
         let peer_urls = peer_urls.to_vec();
         let member = Member { id, peer_urls, is_learner, ..Member::default() };
@@ -275,6 +278,8 @@ impl Membership {
     }
 
     fn edit(&mut self, id: NodeId, edit: impl FnOnce(&mut Member)) -> Vec<Op> {
+        // Only `set_attributes` can pass an unknown ID. For the changes in `apply`, `validate` has
+        // already found the member.
         let Some(member) = self.members.get_mut(&id) else { return Vec::new() };
         edit(member);
         vec![rows::member_row(member)]

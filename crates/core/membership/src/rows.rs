@@ -121,6 +121,8 @@ pub fn parse_id(text: &[u8]) -> Option<NodeId> {
         return None;
     }
 
+    // Hexadecimal digits are always valid UTF-8. The number is still refused if it has no digits,
+    // or does not fit into 64 bits.
     let text = std::str::from_utf8(text).ok()?;
     u64::from_str_radix(text, 16).ok().map(NodeId)
 }

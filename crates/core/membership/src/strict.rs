@@ -106,12 +106,15 @@ impl Membership {
             return Err(EtcdError::MemberNotEnoughStarted);
         }
 
-        // A disconnected member does not contribute to the quorum, so its removal can only help.
+        // A disconnected member does not contribute to the quorum, so its removal can only help. An
+        // ID that belongs to no member passes here too; `validate` refuses it later.
         if connections.is_down(id) {
             return Ok(());
         }
 
-        // The connected voters that remain must form a quorum of the smaller cluster.
+        // The connected voters that remain must form a quorum of the smaller cluster. One voter is
+        // always subtracted, even if the member to remove has connected too recently to be counted.
+        // The check is then stricter than necessary.
         let all = self.voters().count();
         let left = self.count_connected(connections).saturating_sub(1);
         if left < quorum(all.saturating_sub(1)) { Err(EtcdError::Unhealthy) } else { Ok(()) }

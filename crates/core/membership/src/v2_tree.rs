@@ -83,7 +83,8 @@ pub fn attributes_owner(path: &str) -> Option<NodeId> {
 }
 
 /// Returns the writes to the v2 tree for a membership change. `after` is the membership after the
-/// change.
+/// change. It always contains a promoted or updated member, because [`Membership::validate`]
+/// refuses these changes for an unknown ID.
 #[must_use]
 pub fn writes(change: &Change, after: &Membership) -> Vec<V2Write> {
     match change {
@@ -158,6 +159,8 @@ impl Membership {
             let value = value.as_ref();
 
             if let Some(rest) = path.strip_prefix(MEMBERS_PATH).and_then(|r| r.strip_prefix('/')) {
+                // A leaf directly under `/0/members` gets an empty `leaf`, which `read_leaf`
+                // refuses.
                 let (id, leaf) = rest.split_once('/').unwrap_or((rest, ""));
                 let id = parse_id(path, id)?;
                 if leaf == "raftAttributes" {
