@@ -106,6 +106,7 @@ impl Changes {
                 let place = older.gone + position;
                 older.blocks[place / BLOCK][place % BLOCK]
             }
+            // The change is in `newer`, or it is `last`, whose position is one past `newer`.
             _ => self.newer.get(position - older_len).copied().unwrap_or(self.last),
         }
     }
@@ -154,6 +155,7 @@ impl Changes {
         if self.newer.is_empty()
             && let Some(older) = &mut self.older
         {
+            // There is always a block, because `older` becomes `None` when its last block goes.
             self.newer = older.blocks.pop_back().unwrap_or_default();
             if older.blocks.is_empty() {
                 // The block that became `newer` was also the first block. It still starts with the
@@ -181,7 +183,8 @@ impl Changes {
 
         // `Changes::at` finds a change by dividing its position by `BLOCK`, so every block must
         // stay full. The change is therefore only counted as removed, in `gone`. The block is freed
-        // once all its changes are removed.
+        // once all its changes are removed. Neither `?` can return: `older` always has a block, and
+        // `gone` stays below `BLOCK`.
         let first = *older.blocks.front()?.get(older.gone)?;
         older.gone += 1;
         if older.gone == BLOCK {

@@ -58,7 +58,8 @@ pub fn check_delete(request: &DeleteRangeRequest) -> Result<(), EtcdError> {
 ///
 /// # Errors
 ///
-/// If there are too many operations, if one of them is invalid, or if a key would be changed twice.
+/// If there are too many operations or levels of nesting, if a compare or an operation is invalid,
+/// or if a key would be changed twice.
 pub fn check_txn(request: &TxnRequest, ops_max: usize) -> Result<(), EtcdError> {
     check_ops(request, ops_max, TXN_DEPTH_MAX)?;
 
@@ -182,6 +183,7 @@ impl Ranges {
     }
 
     fn insert_range(&mut self, mut start: Bytes, mut end: Bytes) {
+        // A request may have a `range_end` at or before its key. That range contains no key.
         if end <= start {
             return;
         }
@@ -198,6 +200,7 @@ impl Ranges {
             && *other <= end
         {
             let other = other.clone();
+            // The range was just found, so `remove` always returns its end.
             end = end.max(self.0.remove(&other).unwrap_or_default());
         }
 

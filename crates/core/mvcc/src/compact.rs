@@ -101,6 +101,9 @@ impl Store {
     /// current revision, although only a compaction after the next write can delete the tombstone.
     #[must_use]
     pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
+        // The index lacks the row if a compaction has deleted it since the caller read it. It also
+        // lacks the rows without a key that `--bump-revision` writes. For those rows the result is
+        // always `None`, even if a compaction would delete them.
         let entry = self.index.get(key)?;
         let position = entry.newest_at(revision.main)?;
         let change = entry.change(position);

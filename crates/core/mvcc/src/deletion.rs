@@ -71,6 +71,7 @@ impl Store {
     /// entry of the span that still lacks its tombstone. The read can continue after that entry.
     pub(crate) fn end_of_pending(&self, key: &[u8], end: RevKey) -> Option<&KeyEntry> {
         let (_, span) = self.deletions.span_around(key).filter(|(part, _)| part.next < end)?;
+        // A span always has a key without a tombstone, so the rank of its end is at least 1.
         self.index.nth_live(self.index.rank(span.end.as_deref()).checked_sub(1)?)
     }
 
@@ -182,7 +183,9 @@ impl Store {
     }
 
     /// Whether `key` is in the range or the lease of a large delete whose steps have not reached
-    /// the key yet. Before putting the key, the caller must pass it to [`Store::delete_step`].
+    /// the key yet. Before putting the key, the caller must pass it to [`Store::delete_step`] until
+    /// that returns `None`. One call may not be enough, because the key can be both among the keys
+    /// of a lease and in the range of a later delete.
     #[must_use]
     pub fn is_being_deleted(&self, key: &[u8]) -> bool {
         self.deletions.covering(key).is_some()
@@ -240,12 +243,14 @@ impl Store {
     /// revision of the first key's tombstone. The caller has removed `part` from `self.deletions`;
     /// the remaining keys are inserted there again.
     fn take_first(&mut self, mut part: Part) -> (RevKey, Vec<Bytes>) {
+        // With a limit of zero, the delete would never finish.
         let keys_max = self.limits.keys_at_once.max(1);
         let (skipped, keys) = match &mut part.keys {
             Keys::List(list) => list.take_first(keys_max),
             Keys::Span(span) => {
                 // Entries that already have tombstones count towards the limit too, because
-                // visiting them also takes time.
+                // visiting them also takes time. No key of the span still waits in a lease's
+                // list: that list would belong to an earlier delete, whose steps come first.
                 let entries: Vec<_> = self.entries_in(span).take(keys_max).collect();
                 let last = entries.last().expect("a part has a live key");
                 let rest = KeyRange::successor(last.key());

@@ -185,7 +185,7 @@ impl HashPlan {
     ///
     /// # Errors
     ///
-    /// If a compaction has begun to delete the revision to hash.
+    /// If the plan is not complete yet, and a compaction has begun to delete the revision to hash.
     pub fn step(&mut self, store: &Store, keys_max: usize) -> Result<CursorStep, EtcdError> {
         let Some(from) = &self.next else { return Ok(CursorStep::Done) };
         if self.revision < store.trimmed_revision {
@@ -195,6 +195,8 @@ impl HashPlan {
         let wanted = Wanted::LiveAt(self.revision);
         let mut entries = store.index.range(Bound::Included(from), Bound::Unbounded, wanted);
         for entry in entries.by_ref().take(keys_max) {
+            // The iteration skips only whole subtrees, so it also returns keys that do not exist at
+            // the hashed revision.
             let Some(position) = entry.visible_at(self.revision) else { continue };
 
             // If any key exists at the hashed revision, Go's etcd computes the same hash. A key
@@ -258,7 +260,8 @@ impl HashPlan {
     /// hashes all rows that still exist. Go's hash then changes while a compaction deletes rows, so
     /// etch does not copy this behaviour; see [`HashReply::may_be_ambiguous`].
     fn covers(&mut self, revision: RevKey) -> bool {
-        // Rows ascend, and `keep` is sorted in descending order.
+        // Rows ascend, and `keep` is sorted in descending order. The loop removes the revisions
+        // that the scan has passed, so that the last one is the next row to keep.
         while self.keep.pop_if(|kept| *kept < revision).is_some() {}
         revision.main > self.compacted || self.keep.last() == Some(&revision)
     }

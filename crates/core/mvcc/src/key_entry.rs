@@ -69,6 +69,7 @@ impl tree::Entry for KeyEntry {
     #[inline]
     fn key(&self) -> &[u8] {
         match self {
+            // The pair of a `Single` begins with its key, except in the placeholder of `take`.
             Self::Single(single) => single.pair.leading_key().unwrap_or_default(),
             Self::Chain(chain) => chain.key(),
         }
@@ -258,6 +259,7 @@ impl KeyEntry {
             Self::Single(single) => &mut single.pair,
             Self::Chain(chain) => match &mut chain.latest {
                 Some(pair) => pair,
+                // The key is deleted, so it has no value to drop.
                 None => return,
             },
         };
@@ -277,6 +279,7 @@ impl KeyEntry {
     /// Undoes the last change. `latest` is the key-value pair that this change had replaced.
     /// Returns `false` and does nothing if the entry has only one change.
     pub(crate) fn undo(&mut self, latest: Option<Latest>) -> bool {
+        // A `Single` has only one change.
         let Self::Chain(chain) = self else { return false };
         if !chain.changes.pop_last() {
             return false;
@@ -308,6 +311,8 @@ impl KeyEntry {
         }
 
         if let Self::Chain(chain) = self {
+            // `drop_first` does the removal. It cannot fail here, because the last change is after
+            // `through`.
             while chain.changes.at(0).revision() <= through && chain.drop_first() {}
         }
         self.normalise();
@@ -378,6 +383,8 @@ impl Chain {
     fn key(&self) -> &[u8] {
         match (&self.key, &self.latest) {
             (Some(key), _) => key,
+            // Neither the default here nor the next arm is reached: `set_latest` stores a copy of
+            // the key unless the pair begins with it.
             (None, Some(pair)) => pair.leading_key().unwrap_or_default(),
             (None, None) => &[],
         }
@@ -412,6 +419,8 @@ impl Chain {
             return;
         }
 
+        // The change is a delete, the new pair does not begin with the key, or the chain has a copy
+        // of the key that it may no longer need.
         let key = Box::from(self.key());
         self.set_latest(&key, latest);
     }
@@ -508,7 +517,8 @@ impl KeyEntry {
             assert_eq!(chain.first, Origin::default(), "origin of tombstone of key {key:?}");
         }
 
-        // A deleted key has no latest pair to compare with its changes.
+        // A deleted key has no latest pair to compare with its changes. The filter excludes
+        // nothing: the only empty pair is the placeholder of `take`, which is not a chain.
         let Some(latest) = chain.latest.as_ref().filter(|latest| latest.bytes() > 0) else {
             return;
         };

@@ -56,7 +56,8 @@ impl<'a> KvView<'a> {
     ///
     /// # Errors
     ///
-    /// If the bytes are truncated or a field has the wrong wire type.
+    /// If the bytes are truncated or otherwise malformed, for example if a field has the wrong wire
+    /// type or the number 0.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader { bytes, at: 0 };
         let mut view = Self::default();
@@ -135,7 +136,8 @@ pub fn key_of(stored: &Bytes) -> Result<Bytes, DecodeError> {
 }
 
 /// The user key of a stored `KeyValue` whose first field is the key, as in all messages that etcd
-/// and this server write. `None` if another field comes first or there is no key.
+/// and this server write. `None` if another field comes first, there is no key, or the key is
+/// truncated.
 #[inline]
 pub(crate) fn leading_key(stored: &[u8]) -> Option<&[u8]> {
     match stored {
@@ -190,6 +192,7 @@ impl<'a> Reader<'a> {
             FIXED64 => self.take(8).map(drop),
             LENGTH_DELIMITED => self.length_delimited().map(drop),
             FIXED32 => self.take(4).map(drop),
+            // Wire types 3 and 4 are protobuf's obsolete groups, and 6 and 7 are not defined.
             _ => Err(DecodeError(self.at)),
         }
     }

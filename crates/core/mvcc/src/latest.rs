@@ -90,6 +90,10 @@ impl Latest {
     /// Returns `None` if the value is no longer than that header, because the stub would save no
     /// memory. The exception is a memory limit (`memory_bytes`) below the size of the header, such
     /// as zero: every value that is not empty is then replaced.
+    ///
+    /// Also returns `None` if a stub could not describe the row. A stub finds its row by the pair's
+    /// `mod_revision`, which must therefore equal `revision.main`. And the header has only 32 bits
+    /// each for the length of the value and for the sub revision.
     pub(crate) fn stub(row: &[u8], revision: RevKey, memory_bytes: usize) -> Option<Self> {
         let view = KvView::parse(row).ok()?;
         let kept_bytes = if memory_bytes < STUB_HEAD_BYTES { 0 } else { STUB_HEAD_BYTES };
@@ -117,6 +121,7 @@ impl Latest {
     #[inline]
     #[must_use]
     pub fn without_value(&self) -> KvView<'_> {
+        // Parsing cannot fail: the pair was encoded by this crate, or parsed during the restore.
         KvView { value: &[], ..KvView::parse(self.fields()).unwrap_or_default() }
     }
 
@@ -125,6 +130,7 @@ impl Latest {
     pub fn value(&self) -> Value<'_> {
         match self.stub_head() {
             Some(head) => Value::OnDisk { len: head.value_len as usize },
+            // As in `without_value`, parsing cannot fail.
             None => Value::InMemory(KvView::parse(&self.0).unwrap_or_default().value),
         }
     }
@@ -189,6 +195,7 @@ impl Latest {
     }
 
     fn stub_head(&self) -> Option<StubHead> {
+        // A whole pair is either shorter than the header, or begins with another byte.
         let [STUB_MARK, numbers @ ..] = *self.0.first_chunk::<STUB_HEAD_BYTES>()? else {
             return None;
         };

@@ -19,7 +19,8 @@ pub enum Place {
     /// The contender must wait. It should start these watches, and check its position again when
     /// one of them reports an event.
     Behind(Vec<WatchSpec>),
-    /// The contender's key was deleted, usually because the key's lease expired or was revoked.
+    /// The contender's key was deleted, usually because the key's lease expired or was revoked. A
+    /// key that was put again afterwards is lost too, because it has a later create revision.
     Lost,
 }
 

@@ -53,7 +53,8 @@ impl PairRef {
         }
     }
 
-    /// Returns the pair, or `None` if a compaction has deleted its row.
+    /// Returns the pair, or `None` if the database has no row for it. In an intact database, that
+    /// means that a compaction has deleted the row.
     ///
     /// # Errors
     ///

@@ -145,6 +145,7 @@ impl Store {
             // The store cannot change during this call, so no compaction has deleted a row since
             // the range began. A missing row is therefore a fault of this member.
             Ok(Err(Interrupted::Missing(at))) => Err(HistoryError(format!("no row at {at:?}"))),
+            // Reading a row has failed. `NoRoom` cannot occur, because the memory is unlimited.
             Ok(Err(other)) => other.into_result(),
         }
     }
@@ -185,6 +186,7 @@ impl Store {
         let is_cut_first = request.sort_order == i32::from(SortOrder::None) && !filters.any();
 
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
+        // A limit of zero or below means that there is no limit.
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
         let shape = Shape::of(request, order);
 
@@ -306,6 +308,8 @@ impl RangeCursor {
 
         // The reply's `count` includes the keys beyond the limit. Once the cursor has all the pairs
         // that it needs, the index counts the remaining keys without visiting most of them.
+        // If `collect` has used up `keys_max`, the counting is left to the next step, because
+        // `count_step` must be allowed to visit at least one key.
         if !self.is_done && self.counts_in_bulk() && visited < keys_max {
             let after = self.visited.as_deref();
             let step = store.count_step(&self.range, after, self.read_revision, keys_max - visited);
@@ -369,6 +373,7 @@ impl RangeCursor {
         // remembers the last visited key instead.
         self.is_done = entries.next().is_none();
         if !self.is_done {
+            // `last` is `None` only if `keys_max` is zero. The cursor then keeps its position.
             self.visited = last.map(|entry| Box::from(entry.key())).or(after);
         }
         visited
@@ -403,6 +408,7 @@ impl RangeCursor {
         } else {
             pairs_max.saturating_sub(self.pending()).min(keys_max)
         };
+        // A whole chunk is waiting, so the caller must drain it before the cursor continues.
         if missing == 0 {
             return Ok(CursorStep::More);
         }
@@ -424,6 +430,7 @@ impl RangeCursor {
         let mut kvs = Vec::new();
         let mut bytes = 0;
         for item in self.items.iter().take(self.pending()) {
+            // A chunk gets at least one pair even if `bytes_max` is zero, so that the range ends.
             if bytes >= bytes_max && !kvs.is_empty() {
                 break;
             }
@@ -432,7 +439,8 @@ impl RangeCursor {
                 PairRef::InMemory(pair) => pair.clone(),
                 PairRef::OnDisk { revision, .. } => match history.value(*revision)? {
                     Some(row) => self.shape.pair_of(&row)?,
-                    // A compaction has deleted the row since the step that found it.
+                    // A compaction has deleted the row since the step that found it. A row that a
+                    // corrupt database has lost looks the same from here.
                     None => return Ok(Err(EtcdError::Compacted)),
                 },
             };
@@ -481,6 +489,7 @@ impl RangeCursor {
     /// Visits a key at the current revision, where only the latest pair matters.
     #[inline]
     fn visit_newest(&mut self, entry: &KeyEntry, is_plain_list: bool) {
+        // The iteration skips only whole subtrees, so it also returns deleted keys.
         let Some(latest) = entry.latest() else { return };
 
         // This is the fast path for a range that returns keys and values without a filter or a sort
@@ -699,6 +708,8 @@ impl Item {
         self.pair.in_memory().is_none()
     }
 
+    /// The value to sort by. A sort by value loads each pair before comparing it, so the pair is
+    /// always in memory. A malformed row from the database sorts like an empty value.
     fn value(&self) -> &[u8] {
         let Some(pair) = self.pair.in_memory() else { return &[] };
         KvView::parse(pair).map_or(&[], |view| view.value)

@@ -79,6 +79,8 @@ impl Store {
                 range_end: compare.range_end.clone(),
                 ..RangeRequest::default()
             };
+            // This cannot fail, because the current revision is neither compacted nor in the
+            // future. `decide` relies on that when it pairs each compare with a cursor.
             let cursor = self.cursor_at(&range, revision).ok()?;
             let needs_values = compare.target == CompareTarget::Value as i32;
             Some(if needs_values { cursor } else { cursor.ignoring_values() })
@@ -104,8 +106,13 @@ impl Store {
 
     fn plan(&self, ops: &[RequestOp]) -> Vec<Planned> {
         let plan = |op: &RequestOp| {
+            // Operations other than ranges are skipped. A read-only transaction has none.
             let request = op.request.as_ref()?;
             let range = range_of(op)?;
+
+            // `cursor_at` checks the revision too, but takes every negative revision for the
+            // current one. In a transaction, a negative revision that is below the compacted
+            // revision must fail instead, as it does in `Store::txn`.
             let checked = self.check_range_op(request);
             Some(checked.and_then(|()| self.cursor_at(range, self.current_revision)))
         };
@@ -147,9 +154,9 @@ impl ReadTxn {
     ///
     /// # Errors
     ///
-    /// Returns a nested `Result`. The inner error is for the client: the branch reads a compacted
-    /// or future revision, or a compaction has deleted a row. The outer error is a fault of this
-    /// member.
+    /// Returns a nested `Result`. The inner error is for the client: the selected branch reads a
+    /// compacted or future revision, or a compaction has deleted a row. The outer error is a fault
+    /// of this member.
     pub fn decide(
         self,
         history: &dyn History,
@@ -202,7 +209,7 @@ impl ReadBranch {
     ///
     /// # Errors
     ///
-    /// If a compaction has begun to delete the oldest revision being read.
+    /// If a compaction has begun to delete the revision of a range that this step reads.
     pub fn step(&mut self, store: &Store, keys_max: usize) -> Result<CursorStep, EtcdError> {
         self.cursors.step(store, keys_max)
     }

@@ -93,7 +93,8 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// If a row is malformed or out of order.
+    /// If a row is malformed or out of order, or if the revision of a row or of the last compaction
+    /// is out of range.
     pub fn restore(
         rows: impl IntoIterator<Item = (RevKey, bool, Bytes)>,
         finished_compact: Option<Revision>,
@@ -138,6 +139,7 @@ impl Restorer {
     ///
     /// If the rows are out of order.
     pub fn add(&mut self, run: Run) -> Result<(), HistoryError> {
+        // A run without rows has no bounds, and adds nothing.
         let Some((first, last)) = run.bounds else { return Ok(()) };
         let before = self.runs.last().and_then(|run| run.bounds).map(|(_, last)| last);
         if before.is_some_and(|before| before >= first) {
@@ -203,7 +205,7 @@ impl Run {
     ///
     /// # Errors
     ///
-    /// If the row is malformed or out of order.
+    /// If the row is malformed or out of order, or if its revision is negative or too large.
     pub fn push(
         &mut self,
         revision: RevKey,
@@ -242,7 +244,8 @@ impl Run {
         self.is_sorted = false;
 
         // If the pairs exceed the memory limit, the values of the first items are dropped. These
-        // items come from older rows, so the newest values stay in memory.
+        // items come from older rows, so the newest values stay in memory. The loop also ends when
+        // no item is left: keys and other fields stay in memory, and may exceed the limit alone.
         while self.held_bytes > self.held_bytes_max
             && let Some(oldest) = self.items.get_mut(self.without_values)
         {
@@ -299,6 +302,7 @@ impl Run {
     /// which must hold the key bytes right after the prefix. If the prefix shrinks from `/abc` to
     /// `/a`, the head `xy` becomes `bcxy`. No key needs to be read for this update.
     fn shorten_prefix(&mut self, len: usize) {
+        // There is no prefix until the run has a row with a key.
         let Some(prefix) = self.prefix.as_mut().filter(|prefix| prefix.len() > len) else { return };
 
         let front = head_of(&prefix[len..]);

@@ -68,6 +68,8 @@ impl Deletions {
             Keys::Span(span) => _ = self.spans.insert(span.start.clone(), part.next),
             Keys::List(_) => _ = self.lists.insert(part.next),
         }
+
+        // The part is stored by the call inside the assertion.
         assert!(self.parts.insert(part.next, part).is_none(), "two parts share a sub revision");
     }
 
@@ -155,12 +157,14 @@ impl Deletions {
 
     fn span(&self, id: &RevKey) -> Option<(&Part, &Span)> {
         let part = &self.parts[id];
+        // The callers take `id` from `spans`, so the part is always a span.
         Some((part, part.span()?))
     }
 
     fn lists(&self) -> impl Iterator<Item = (RevKey, &List)> {
         self.lists.iter().filter_map(|id| match &self.parts[id].keys {
             Keys::List(list) => Some((*id, list)),
+            // Not reached: `insert` adds only the IDs of lists to `lists`.
             Keys::Span(_) => None,
         })
     }

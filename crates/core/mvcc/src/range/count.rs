@@ -75,6 +75,7 @@ impl Store {
             return None;
         }
 
+        // A subtraction fails if the range has at most `keep` keys, so that none can be skipped.
         let rank = self.index.rank(range.end().as_deref()).checked_sub(keep)?.checked_sub(1)?;
         let skipped = rank.checked_sub(self.index.rank(Some(range.start())))? + 1;
         Some((self.index.nth_live(rank)?.key(), skipped))

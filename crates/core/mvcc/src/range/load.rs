@@ -25,6 +25,9 @@ const PAGE_BYTES: usize = 4096;
 /// implements it to bound the size of replies.
 pub trait ReplyMemory {
     /// Adds `bytes` to the running total for this reply, and returns whether the new total fits.
+    ///
+    /// After any other result, this must not return [`Room::Now`] again for the same reply. The
+    /// read has dropped pairs by then, and takes a final `Now` to mean that it has all of them.
     fn reserve(&self, bytes: usize) -> Room;
 }
 
@@ -52,7 +55,8 @@ impl ReplyMemory for Unlimited {
 
 /// Why a reply is incomplete.
 pub(super) enum Interrupted {
-    /// A compaction has deleted this row.
+    /// The database has no row at this revision. Normally a compaction has deleted it, but a row
+    /// that a corrupt database has lost looks the same from here.
     Missing(RevKey),
     NoRoom,
     History(HistoryError),

@@ -46,6 +46,7 @@ impl Selection {
             (SortTarget::Value, PairRef::OnDisk { revision, .. }) => {
                 self.unread.push((*revision, self.offered));
             }
+            // The item can be compared at once: its value is in memory, or the sort needs no value.
             _ => self.insert(self.offered, item),
         }
     }
