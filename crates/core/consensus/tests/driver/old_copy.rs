@@ -103,6 +103,41 @@ fn no_leader_is_elected_while_the_only_complete_log_is_unreachable() {
     }
 }
 
+/// Member 1 has led before member 3, and knows of only some of the entries that member 2 has lost.
+#[test]
+fn a_former_leaders_reply_does_not_hide_a_greater_loss() {
+    let mut net = Net::bootstrapped(&[1, 2, 3], 1);
+    net.elect(1);
+    net.tick(2);
+    let copy = net.copy(2);
+    net.propose(1, 1, "put first");
+    net.tick(2);
+
+    // Only member 3 gets to campaign, and commits an entry that member 1 never receives.
+    net.cut.extend([1, 2]);
+    net.tick(25);
+    net.cut.remove(&2);
+    net.elect(3);
+    net.propose(3, 2, "put second");
+    net.tick(2);
+
+    // Member 3 replies to the queries, but no longer leads, and then becomes unreachable.
+    net.cut.insert(2);
+    net.tick(25);
+    net.cut.remove(&2);
+    net.put_back(2, copy);
+    net.settle();
+    net.cut.insert(3);
+    net.cut.remove(&1);
+    net.tick(100);
+    assert!([1, 2].iter().all(|id| net.peers[id].role != Role::Leader));
+
+    net.cut.clear();
+    net.wait_for_leader();
+    net.tick(30);
+    net.assert_all_applied(&["put first", "put second"]);
+}
+
 /// The harness fails when two members lead in one term.
 #[test]
 fn a_member_restored_from_old_data_never_votes_twice_in_a_term() {

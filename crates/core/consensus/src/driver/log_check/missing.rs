@@ -36,14 +36,14 @@ impl Driver {
         let before = self.log_check.missing.take();
         let known = before.as_ref().map_or(LogIndex(0), |missing| missing.end.index);
         let ticks = before.as_ref().map_or(0, |missing| missing.ticks);
+
+        // A former leader knows only what this member acknowledged during its own term. So evidence
+        // of a smaller loss must not replace the stored position. For the same index, a reply is
+        // better evidence than a heartbeat, which gives only an upper bound for the entry's term.
+        let is_reply = shown_in.is_none();
+        let is_better = end.index > known || (end.index == known && is_reply);
         self.log_check.missing = Some(match before {
-            // The heartbeat shows no additional loss, and gives only an upper bound for the term of
-            // the missing entry. So keep the stored position, whose term may be exact.
-            Some(missing) if shown_in.is_some() && end.index <= known => {
-                Missing { shown_in, ..missing }
-            }
-            // This is the first evidence, a heartbeat that shows a greater loss, or a reply. A
-            // reply always replaces the stored position, even if the stored position is later.
+            Some(missing) if !is_better => Missing { shown_in, ..missing },
             _ => Missing { from, end, shown_in, ticks },
         });
 
