@@ -35,8 +35,7 @@ pub struct Sizes {
 /// and waits until the member stops.
 ///
 /// # Errors
-/// Fails if there is no database, if a page that is read is corrupt, or if the copy cannot be
-/// written. The combined checksum of all pages, which reveals a lost write, is not verified.
+/// Fails if there is no database, if it is corrupt, or if the copy cannot be written.
 pub fn run(data_dir: &Path, waiting: &mut dyn FnMut(&Path)) -> Result<Sizes, BackupError> {
     run_on(disk_for_member(data_dir).as_ref(), data_dir, waiting)
 }
@@ -55,7 +54,10 @@ pub fn run_on(
 
     // `open` would create a missing database, so check first that it exists.
     drop(disk.open(&db, disk::OpenMode::Read).map_err(BackupError::io("stat", &db))?);
-    let database = open(disk, &db, waiting)?;
+
+    // The copy gets new checksums. So corruption that only the check of the whole file reveals,
+    // such as a lost write, could never be found again.
+    let database = open(disk, &db, waiting)?.check()?;
 
     // `database` holds the lock until the copy has replaced the file, so no member can start and
     // write to the old file meanwhile.
@@ -110,4 +112,40 @@ pub(crate) fn write(disk: &dyn Disk, view: &View, to: &Path) -> Result<u64, Back
         outcome?;
     }
     Ok(copy.finish()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use bolt::{Bolt, SortedBatch};
+    use simdisk::SimDisk;
+
+    use super::*;
+
+    #[test]
+    fn a_lost_write_is_reported_instead_of_copied() {
+        let sim = SimDisk::new(0);
+        let disk = sim.disk();
+        let paths = Paths::new(Path::new("/d"), None);
+        disk.create_dir_all(&paths.snap).unwrap();
+
+        let options = bolt::Options::default();
+        let metas_bytes = 2 * options.page_size;
+        let unchecked = Unchecked::create_or_open(&*disk, &paths.db(), options).unwrap();
+        let mut bolt: Bolt = unchecked.check().unwrap();
+        let commit = |value: u8| {
+            let rows = vec![(Bytes::from("k"), Some(Bytes::from(vec![value])))];
+            bolt.commit(&SortedBatch { buckets: vec![(Bytes::from("key"), rows)] }).unwrap();
+            sim.snapshot_files()[&paths.db()].clone()
+        };
+        let files: Vec<Vec<u8>> = (0..10).map(commit).collect();
+        drop(bolt);
+
+        // Of the last commit, only the meta page has reached the disk.
+        let file = disk.open(&paths.db(), disk::OpenMode::CreateOrOpen).unwrap();
+        file.write_at(metas_bytes as u64, &files[8][metas_bytes..]).unwrap();
+        drop(file);
+
+        let result = run_on(&*disk, Path::new("/d"), &mut |_| {});
+        assert!(matches!(result, Err(BackupError::Bolt(BoltError::Corrupt { .. }))), "{result:?}");
+    }
 }
