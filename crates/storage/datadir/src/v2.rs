@@ -277,7 +277,7 @@ impl Backup<'_> {
             let cluster = self.cluster.identity.cluster_id;
             let is_recovery = self.keeps_whole_log;
             if is_recovery {
-                rows.push(origin(cluster, past, old, start_index)?.to_op());
+                rows.push(origin(cluster, past, old)?.to_op());
             }
 
             // The database holds a history of v2 changes (events and authors), which the server
@@ -388,30 +388,22 @@ pub(crate) fn is_v3(entry: &Entry) -> bool {
 }
 
 /// Builds the row that tells the recovered `cluster` where its data came from: the old cluster's ID
-/// and positions in its log. `rows` is the old member's database. The terms of the entries after
-/// `applied` are taken from the log in `past`.
-fn origin(
-    cluster: ClusterId,
-    past: &Past,
-    rows: &Rows,
-    applied: LogIndex,
-) -> Result<archive::Origin, BackupError> {
+/// and positions in its log. `rows` is the old member's database, and `past` is its log.
+fn origin(cluster: ClusterId, past: &Past, rows: &Rows) -> Result<archive::Origin, BackupError> {
     // The default is never used: every index that is looked up below lies between the snapshot of
     // `past` and its last entry.
     let term_at = |index| past.term_at(index).unwrap_or_default();
 
     // A *term jump* is a position at which the log skips a term. The jumps identify the old
     // cluster's log even after it is compacted. The database lists the jumps among its applied
-    // entries, and the jumps after `applied` are added from the log. `applied` is the index at
-    // which the new log begins, which can be ahead of the database (see `start_after`). A jump
-    // between the two is not listed.
+    // entries, and the later jumps are added from the log.
+    let (database_index, _) = rows.position()?;
     let mut term_jumps = apply::read_term_jumps(rows)?;
-    for index in applied.0 + 1..=past.last_index().0 {
+    for index in database_index.0 + 1..=past.last_index().0 {
         term_jumps.record(LogIndex(index), term_at(LogIndex(index - 1)), term_at(LogIndex(index)));
     }
 
     // Applied entries are committed, even if the log's commit index lags behind.
-    let (database_index, _) = rows.position()?;
     let committed = past.commit.max(database_index).min(past.last_index());
     Ok(archive::Origin {
         cluster: cluster.0,

@@ -94,6 +94,30 @@ fn a_recovered_cluster_has_all_data() {
 }
 
 #[test]
+fn a_recovery_records_a_term_jump_that_only_the_log_has() {
+    let mut member = Running::start();
+    member.flush();
+    member.begin_term(40);
+    let sim = member.stop();
+    let disk = sim.disk();
+
+    let source = Found::read(&disk, Path::new("/d"), None).unwrap();
+    let recovery = Recovery::begin(&disk, Path::new("/new")).unwrap();
+    recovery.write(&source, "n", &["http://new:2380".to_owned()], &mut |_, _| {}).unwrap();
+    recovery.finish().unwrap();
+
+    let recovered = Source::new(sim.disk(), Path::new("/new"), None);
+    let cluster = recovered.read(None).unwrap().metadata.cluster_id;
+    let rows = Rows::open(&*disk, &recovered.snap.join("db")).unwrap();
+    let (bucket, key) = archive::Origin::ROW;
+    let row = rows.0.get(bucket.name(), key).unwrap().unwrap();
+
+    let mut expected = types::TermJumps::default();
+    expected.record(source.last_index, Term(2), Term(40));
+    assert_eq!(archive::Origin::parse(&row, cluster).unwrap().term_jumps, expected.encode());
+}
+
+#[test]
 fn a_failed_recovery_leaves_no_data_directory() {
     let sim = Running::start().stop();
     let disk = sim.disk();

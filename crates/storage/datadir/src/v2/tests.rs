@@ -24,6 +24,7 @@ pub(crate) struct Running {
     pub(crate) sim: SimDisk,
     wal: Wal,
     last: u64,
+    term: u64,
     engine: BoltEngine,
 }
 
@@ -36,7 +37,7 @@ impl Running {
         let wal = Wal::create(sim.disk(), Path::new("/d/member/wal"), metadata, OPTIONS).unwrap();
         let engine =
             BoltEngine::open(disk.as_ref(), Path::new("/d/member/snap/db"), false).unwrap();
-        let mut running = Self { sim, wal, last: 0, engine };
+        let mut running = Self { sim, wal, last: 0, term: 2, engine };
         let member =
             Member { id: MEMBER, peer_urls: vec!["http://m:2380".to_owned()], ..Member::default() };
         let (bootstrap_entries, hard_state) = membership::bootstrap::new_cluster(&[member]);
@@ -54,12 +55,18 @@ impl Running {
 
     fn append(&mut self, entry_type: EntryType, data: Bytes) {
         self.last += 1;
-        let entry = Entry { term: 2, index: self.last, data, entry_type };
+        let entry = Entry { term: self.term, index: self.last, data, entry_type };
         // The only voter of a real cluster writes the same: it stores its new commit index with the
         // next write.
-        let hard_state = HardState { term: 2, vote: MEMBER.0, commit: self.last - 1 };
+        let hard_state = HardState { term: self.term, vote: MEMBER.0, commit: self.last - 1 };
         self.wal.append(&[entry], Some(&hard_state)).unwrap();
         self.wal.flush(true).unwrap();
+    }
+
+    /// Logs the empty entry with which a leader begins its term.
+    pub(crate) fn begin_term(&mut self, term: u64) {
+        self.term = term;
+        self.log(Bytes::new());
     }
 
     pub(crate) fn v2_put(&mut self, path: &str, value: &str) {
@@ -106,7 +113,7 @@ impl Running {
         let number = |number: u64| Some(Bytes::copy_from_slice(&number.to_be_bytes()));
         let meta = vec![
             (Bytes::from_static(CONSISTENT_INDEX), number(self.last)),
-            (Bytes::from_static(b"term"), number(2)),
+            (Bytes::from_static(b"term"), number(self.term)),
         ];
         let members = vec![(Bytes::from_static(b"7"), Some(Bytes::from_static(b"{}")))];
         let ours = vec![(Bytes::from_static(b"/1/early"), Some(Bytes::from_static(b"x")))];
