@@ -70,10 +70,9 @@ fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<Op
         // The I/O error may be a failed sync. The caller's search would open and sync the log
         // again, and a sync that succeeds after a failed one does not prove that the data is
         // durable.
-        Err(error @ WalError::Io { .. }) => return Err(error),
+        Err(error @ (WalError::Io { .. } | WalError::NoSpace { .. })) => return Err(error),
         // For example, the log has no matching record of this snapshot, is corrupt, or is locked.
-        // `NoSpace` also ends up here, even if it comes from the sync. The caller's search reports
-        // the error if it occurs again.
+        // The caller's search reports the error if it occurs again.
         Err(_) => return Ok(None),
     };
 
