@@ -34,23 +34,33 @@ const OF_CLUSTER: [Bucket; 3] = [Bucket::Cluster, Bucket::Members, Bucket::Membe
 
 /// Copies the state of the database at `from` after its last commit.
 pub(crate) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), BackupError> {
+    read_one_commit(disk, from, |reader| try_copy(disk, reader, to))
+}
+
+/// Calls `read` for the database at `from`, whose member may be running, until one call has seen
+/// the state of a single commit.
+pub(crate) fn read_one_commit<T>(
+    disk: &dyn Disk,
+    from: &Path,
+    mut read: impl FnMut(&UnlockedReader) -> Result<T, BackupError>,
+) -> Result<T, BackupError> {
     let deadline = Instant::now() + COPY_TIMEOUT;
     loop {
         let reader = UnlockedReader::open(disk, from)?;
-        let copied = try_copy(disk, &reader, to);
+        let result = read(&reader);
 
         // The pages of a commit stay unchanged only until the next commit is complete. If the
-        // member has committed meanwhile, it may have overwritten pages during the copy. The
+        // member has committed meanwhile, it may have overwritten pages that were being read. The
         // attempt is then discarded, whether it succeeded or failed.
         if reader.is_current()? {
-            return copied;
+            return result;
         }
         if Instant::now() >= deadline {
             return Err(BackupError::TooBusy { path: from.to_path_buf() });
         }
 
         // Starting right after a commit of the database leaves the whole time until the next commit
-        // for the copy.
+        // for the next attempt.
         wait_for_commit(&UnlockedReader::open(disk, from)?)?;
     }
 }

@@ -17,7 +17,7 @@ use types::{Bucket, ClusterId};
 
 use crate::past::{Past, Source};
 use crate::rows::Rows;
-use crate::{BackupError, V2State, storage_version};
+use crate::{BackupError, V2State, database, storage_version};
 
 /// The state of a data directory.
 #[derive(Clone, Debug)]
@@ -39,33 +39,48 @@ pub struct Inspection {
 /// Reads a data directory.
 ///
 /// # Errors
-/// Fails if there is no member in the directory, or if its files are corrupt.
+/// Fails if there is no member in the directory, or if its database or log is corrupt. Before
+/// cluster version 3.6, it also fails if the `.snap` file that the log needs cannot be read.
 pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, BackupError> {
     let source = Source::new(Arc::new(OsDisk), data_dir, wal_dir);
     let db = source.snap.join("db");
+    // A missing database gets the same error, `stat …`, as in the other commands.
     std::fs::metadata(&db).map_err(BackupError::io("stat", &db))?;
-    let rows = Rows::open(&OsDisk, &db)?;
 
-    let storage_version = storage_version::row(&rows)?;
-    let stored = membership_of(&rows)?;
+    // All rows are read before the log, which can take so long that a running member overwrites
+    // their pages.
+    let stored = database::read_one_commit(&OsDisk, &db, |reader| read_rows(&Rows(reader.view())))?;
+
     // Only the databases of 3.6 and later have a storage version.
-    let is_before_3_6 = storage_version.is_none();
+    let is_before_3_6 = stored.storage_version.is_none();
     let (membership, has_v2_data, entries) = match source.read(None) {
-        Ok(past) if is_before_3_6 || past.has_v2_tree() => replay(past, &stored)?,
+        Ok(past) if is_before_3_6 || past.has_v2_tree() => replay(past, &stored.membership)?,
         Err(error) if is_before_3_6 => return Err(error),
-        // etcd 3.8 has no v2 tree and no `.snap` files.
-        Ok(_) | Err(_) => (stored, false, source.entries_after_last_record()?),
+        // etcd 3.8 writes no `.snap` files, and its snapshots have no v2 tree. Unreadable `.snap`
+        // files end up here too. From 3.6 on, v2 writes are rejected, so no v2 data is assumed.
+        Ok(_) | Err(_) => (stored.membership.clone(), false, source.entries_after_last_record()?),
     };
 
+    Ok(Inspection { membership, has_v2_data, entries, ..stored })
+}
+
+/// Returns what the database alone tells, which excludes the v2 data and the log entries.
+fn read_rows(rows: &Rows) -> Result<Inspection, BackupError> {
     let downgrade = rows.0.get(Bucket::Cluster.name(), b"downgrade")?;
     let mut alarms = Vec::new();
     rows.0.scan(Bucket::Alarm.name(), b"", &mut |key, _| {
         alarms.extend(AlarmMember::decode(key).ok());
         ControlFlow::Continue(())
     })?;
-    let downgrade_target = downgrade.and_then(|row| json::downgrade_target(&row));
 
-    Ok(Inspection { membership, storage_version, downgrade_target, alarms, has_v2_data, entries })
+    Ok(Inspection {
+        membership: membership_of(rows)?,
+        storage_version: storage_version::row(rows)?,
+        downgrade_target: downgrade.and_then(|row| json::downgrade_target(&row)),
+        alarms,
+        has_v2_data: false,
+        entries: Vec::new(),
+    })
 }
 
 /// Returns the members, whether there is v2 data, and the log entries. `stored` lists the members
