@@ -159,7 +159,7 @@ impl Selection {
     /// Builds the response: reads the value, the time and the author of each selected change.
     ///
     /// # Errors
-    /// The database cannot be read.
+    /// The database cannot be read, or has a malformed row.
     pub fn finish(
         self,
         values: &dyn History,
@@ -172,9 +172,10 @@ impl Selection {
         for Reverse((at, key, is_delete)) in self.newest.into_sorted_vec() {
             // A delete has no value to read. Its empty row parses as a pair with default fields.
             let row = if is_delete { Some(Bytes::new()) } else { values.value(at)? };
-            // A compaction may have removed the change since it was selected. A row that cannot be
-            // parsed is left out as well, without an error.
-            let Some(Ok(pair)) = row.as_deref().map(KvView::parse) else { continue };
+            // A compaction may have removed the change since it was selected.
+            let Some(row) = row else { continue };
+            let corrupt = |_| HistoryError(format!("malformed row at revision {}", at.main.0));
+            let pair = KvView::parse(&row).map_err(corrupt)?;
 
             let is_created = pair.version == 1;
             let value = (!is_delete).then_some((pair.value, is_created));

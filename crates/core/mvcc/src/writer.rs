@@ -232,9 +232,12 @@ impl<'a> Writer<'a> {
         self.end_operation(unread);
 
         let value = match &old {
-            // Parsing fails only if the pair was read from a corrupt row of the database. The new
-            // value is then empty.
-            Some(old) if request.ignore_value => KvView::parse(old).unwrap_or_default().value,
+            // Parsing fails only if the pair was read from a corrupt row of the database. The other
+            // members keep the true value, so this member must not go on with another.
+            Some(old) if request.ignore_value => {
+                let corrupt = |_| HistoryError("the row of a key is malformed".to_owned());
+                KvView::parse(old).map_err(corrupt)?.value
+            }
             // This is an ordinary put, or a put with `ignore_value` of a key that does not exist.
             // `replace` refuses the latter.
             _ => &request.value,

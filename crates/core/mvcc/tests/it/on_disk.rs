@@ -150,3 +150,13 @@ fn a_read_only_transaction_compares_revisions_without_reading_values() {
     let branch = txn.decide(&mvcc::NoHistory).unwrap().unwrap();
     assert!(branch.into_reply(&mvcc::NoHistory, &Unlimited).unwrap().unwrap().succeeded);
 }
+
+#[test]
+fn a_put_that_keeps_its_value_does_not_replace_a_malformed_row_by_an_empty_value() {
+    let mut fixture = filled();
+    fixture.rows.key.values_mut().for_each(|(_, row)| *row = row.slice(..row.len() / 2));
+
+    let keep = Request::RequestPut(PutRequest { ignore_value: true, ..put("k00", "") });
+    let txn = TxnRequest { success: vec![op(keep)], ..TxnRequest::default() };
+    assert!(fixture.store.txn(&txn, &any_lease, &fixture.rows).is_err());
+}

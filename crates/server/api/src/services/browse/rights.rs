@@ -222,7 +222,8 @@ async fn v2_roles(
     writes: bool,
 ) -> Result<Vec<String>> {
     let user = v2_users::user(call.handle(), &request.user).await;
-    let user = user.ok().flatten().ok_or(EtcdError::UserNotFound)?;
+    let user = user.map_err(|error| Error::new(GrpcCode::Internal, error.to_string()))?;
+    let user = user.ok_or(EtcdError::UserNotFound)?;
     let key = &String::from_utf8_lossy(&request.key);
     let access = KeyAccess { key, writes, recursive: false };
     let roles = v2_users::roles(call.handle(), user.roles().collect()).await;
