@@ -128,8 +128,9 @@ pub fn add_stall(cluster: &mut MembersResponse) {
     finding::conclude(cluster);
 }
 
-/// Adds a finding for each endpoint that does not respond, or that responds for another cluster. An
-/// endpoint is skipped if the state of the member that advertises it already explains the problem.
+/// Adds a finding for each endpoint that does not respond, or that responds for another cluster. A
+/// silent endpoint is skipped if exactly one member advertises it and that member is not active. A
+/// foreign endpoint is skipped if that member is already marked as foreign.
 pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[EndpointCheck]) {
     for (endpoint, outcome) in endpoints {
         let participation = owner_of(cluster, endpoint).map(|owner| owner.participation.as_str());

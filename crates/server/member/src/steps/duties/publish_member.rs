@@ -93,6 +93,8 @@ impl PublishMember {
     }
 
     fn propose(&self, shared: &DutiesHandles, proposer: &Proposer, now: Instant) -> Stage {
+        // A joining member waits until it has applied its own addition. Applying the attributes of
+        // an unknown member would stop every member.
         let known = shared.state.read().machine.membership().members.get(&shared.local).cloned();
         let Some(known) = known else { return Stage::Due(now + RETRY_BACKOFF) };
 
@@ -103,6 +105,8 @@ impl PublishMember {
             &member,
             shared.releases.versions(&shared.summary.membership()),
         );
+
+        // Only a v3 entry has a header, which names `root` like this member's other proposals.
         Stage::Proposed(match proposal {
             Proposal::V3(request) => proposer.propose(*request),
             v2 @ Proposal::V2(_) => proposer.propose_encoded(|id| proposer::encode(id, v2)),
