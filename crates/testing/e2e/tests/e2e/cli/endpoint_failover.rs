@@ -218,6 +218,11 @@ fn compare(state: State) {
         ours.retain(|(line, _)| {
             !line.starts_with('?') || go.iter().all(|(other, _)| other != line)
         });
+
+        // The partition is imitated by a member of another cluster. With `--cluster`, Go's etcdctl
+        // takes that member's response for the response of the listed member. Ours notices it.
+        let is_imitation = |output: &str| output.contains("leads to another member");
+        ours.retain(|(_, output)| state != State::Partitioned || !is_imitation(output));
         assert_eq!(ours, [], "{mode:?}");
     }
 }
