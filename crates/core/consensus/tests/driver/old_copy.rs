@@ -113,11 +113,12 @@ fn a_former_leaders_reply_does_not_hide_a_greater_loss() {
     net.propose(1, 1, "put first");
     net.tick(2);
 
-    // Only member 3 gets to campaign, and commits an entry that member 1 never receives.
+    // Member 3 takes over, and commits an entry that member 1 never receives.
     net.cut.extend([1, 2]);
     net.tick(25);
-    net.cut.remove(&2);
+    net.cut.clear();
     net.elect(3);
+    net.cut.insert(1);
     net.propose(3, 2, "put second");
     net.tick(2);
 
