@@ -261,8 +261,11 @@ fn succeeds(later: &History, earlier: &History) -> bool {
         return true;
     }
 
+    // `earlier.end` covers only segments and marks. A base can be newer than all of those, or be the
+    // only object of its history.
+    let end = earlier.spans().last().map_or(earlier.end, |span| span.end.max(earlier.end));
+
     // If `earlier` was still written after `later` began, the two clusters ran side by side.
-    let end = earlier.end;
     if end.until_ms > later.id.unix_ms {
         return false;
     }

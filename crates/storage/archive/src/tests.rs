@@ -351,6 +351,15 @@ fn restoring_the_latest_state_is_ambiguous_unless_one_history_continues_the_othe
 }
 
 #[test]
+fn a_history_with_only_a_base_is_not_succeeded_by_a_history_with_older_data() {
+    let archive = Archive::default().usual();
+    let second = HistoryId { unix_ms: 60_000, ..HISTORY };
+    archive.label(&second, Label::Began(1));
+    archive.base(&second, 60);
+    assert_eq!(archive.restore(Target::End), Err(Error::Ambiguous));
+}
+
+#[test]
 fn a_restored_cluster_supersedes_the_original_if_restored_in_place_or_chosen() {
     use Label::{Address, Began, Interval, Recovered, Restored};
     let cluster = HISTORY.cluster;
