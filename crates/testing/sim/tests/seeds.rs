@@ -118,6 +118,12 @@ fn compactions_before_the_quota_give_up_no_more_history_than_they_must() {
     assert!(total.get("compactions before the quota") >= 10, "{total}");
 }
 
+/// With these seeds, live data fills the quota while a compaction waits for watchers.
+#[test]
+fn a_compaction_is_given_up_if_it_can_no_longer_make_room() {
+    check(Shape::Any, [212, 508, 3_320]);
+}
+
 #[test]
 fn two_member_clusters_keep_working_when_the_leader_is_removed() {
     check(Shape::Pair, 4_000..4_040);

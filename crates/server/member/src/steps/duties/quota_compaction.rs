@@ -209,6 +209,14 @@ impl QuotaCompaction {
             return Ok(Some(now));
         };
 
+        // While the round waited for watchers, so much may have been written that the history found
+        // by the survey no longer makes room. Only a new survey can tell whether the new rows are
+        // live data, in which case the history must be kept.
+        let at_best = reading.size.saturating_sub(round.survey.history_bytes());
+        if at_best >= reading.space.quota_bytes {
+            return Ok(Some(now));
+        }
+
         self.full_at = None;
         let excess = budget.excess_bytes(reading.size);
         let revision = excess.and_then(|bytes| round.survey.revision_freeing(bytes));
