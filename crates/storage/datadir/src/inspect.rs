@@ -57,7 +57,8 @@ pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, Ba
         Ok(past) if is_before_3_6 || past.has_v2_tree() => replay(past, &stored.membership)?,
         Err(error) if is_before_3_6 => return Err(error),
         // etcd 3.8 writes no `.snap` files, and its snapshots have no v2 tree. Unreadable `.snap`
-        // files end up here too. From 3.6 on, v2 writes are rejected, so no v2 data is assumed.
+        // files end up here too. From 3.6 on, v2 data exists only if a write has raced with the
+        // raise of the version, so none is assumed.
         Ok(_) | Err(_) => (stored.membership.clone(), false, source.entries_after_last_record()?),
     };
 

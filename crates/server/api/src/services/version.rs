@@ -89,7 +89,9 @@ async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<Clus
     let explain =
         |it: Error| Error::new(it.code, format!("{it}. The downgrade has ended at {current}"));
     check_raise(call.handle(), former).await.map_err(explain)?;
-    set(call, former).await.map(|()| former)
+    set(call, former).await?;
+    check_stranded_v2_data(call.handle()).await?;
+    Ok(former)
 }
 
 /// Waits until the leader has lowered the version to `target`, or for [`LOWERING_TIMEOUT`].
@@ -144,14 +146,15 @@ pub(crate) async fn raise(
 /// Fails if v2 data exists at a cluster version that rejects v2 writes, and so also v2 deletes.
 ///
 /// A v2 write that races with a raise can leave such data: its member has accepted the write under
-/// the old version, and the write is applied after [`check_raise`] has looked.
+/// the old version, and the write is applied after [`check_raise`] has looked. If that member
+/// lags, the write arrives even after the raise has returned, and only a later call finds it.
 async fn check_stranded_v2_data(handle: &Handle) -> Result<()> {
     let (current, _) = versions(handle).await?;
     if !current.has_v2() && has_v2_data(handle).await {
         let text = format!(
             "etch: the cluster version is {current}, but v2 keys, users or roles exist, so Go's etcd \
              would refuse the data; to delete them, first lower the version to 3.5 with `etcdctl \
-             downgrade enable`"
+             downgrade enable`, one release at a time"
         );
         return Err(Error::new(GrpcCode::FailedPrecondition, text));
     }
