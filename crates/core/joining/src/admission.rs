@@ -53,8 +53,8 @@ pub enum AdmissionError {
         "--max-learners is reached; waiting until a learner is promoted or removed: {0}; to keep them, raise it on all members"
     )]
     Learners(String),
-    /// `--max-learners` is reached, and no learner is expected to be promoted. The newcomer joins
-    /// as a voter if this lasts for [`SILENCE`].
+    /// `--max-learners` is reached, but the quorum allows one more voter. The newcomer joins as a
+    /// voter if no learner's slot becomes free within [`SILENCE`].
     #[error(
         "--max-learners is reached by {0}; joining as a voter unless that changes within {SILENCE:?}"
     )]
@@ -135,21 +135,8 @@ fn check_direct_vote(
     waited: Duration,
 ) -> Result<(), AdmissionError> {
     let voters = membership.voters().count();
-    // With an even number of voters, one more does not raise the quorum: four voters need three
-    // votes, and so do five. So even a newcomer that never starts does no harm. This is the usual
-    // case when a member is replaced, because the old member has just been removed.
-    if newcomer.wants_vote && voters.is_multiple_of(2) {
-        return Ok(());
-    }
-
-    // With an odd number of voters, one more raises the quorum. The newcomer may never start, so
-    // the voters that are running and connected to each other must form the new quorum without it.
     let presence = |member: &Member| present.iter().find(|presence| presence.id == member.id);
-    let working = membership.voters().filter(|voter| voter.is_started()).filter_map(presence);
-    let working: Vec<_> = working.filter(|voter| !voter.is_stopping).collect();
-    let connected =
-        working.iter().filter(|voter| working.iter().all(|other| voter.reaches(other.id)));
-    let keeps_quorum = 2 * connected.count() > voters + 1;
+    let learners = membership.learners().map(Member::label).collect::<Vec<_>>().join(", ");
 
     // If a learner is expected to be promoted, its slot will become free. The newcomer waits for
     // that slot, because joining as a learner is safer.
@@ -158,7 +145,26 @@ fn check_direct_vote(
         .filter_map(presence)
         .any(|learner| learner.wants_vote || (learner.is_automatic && !learner.is_standby));
 
-    let learners = membership.learners().map(Member::label).collect::<Vec<_>>().join(", ");
+    // With an even number of voters, one more does not raise the quorum: four voters need three
+    // votes, and so do five. So even a newcomer that never starts does no harm. This is the usual
+    // case when a member is replaced, because the old member has just been removed.
+    if newcomer.wants_vote && voters.is_multiple_of(2) {
+        // A promotion would make the number odd, so the newcomer lets it go first. But a learner
+        // that is stuck must not keep the cluster from replacing a voter, so this wait is limited.
+        if expects_promotion && waited < SILENCE {
+            return Err(AdmissionError::IdleLearners(learners));
+        }
+        return Ok(());
+    }
+
+    // With an odd number of voters, one more raises the quorum. The newcomer may never start, so
+    // the voters that are running and connected to each other must form the new quorum without it.
+    let working = membership.voters().filter(|voter| voter.is_started()).filter_map(presence);
+    let working: Vec<_> = working.filter(|voter| !voter.is_stopping).collect();
+    let connected =
+        working.iter().filter(|voter| working.iter().all(|other| voter.reaches(other.id)));
+    let keeps_quorum = 2 * connected.count() > voters + 1;
+
     if !newcomer.wants_vote || !keeps_quorum || expects_promotion {
         Err(AdmissionError::Learners(learners))
     } else if waited < SILENCE {

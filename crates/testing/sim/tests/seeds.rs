@@ -124,6 +124,13 @@ fn a_compaction_is_given_up_if_it_can_no_longer_make_room() {
     check(Shape::Any, [212, 508, 3_320]);
 }
 
+/// With these seeds, a newcomer asks to join two voters and a learner that is about to be promoted.
+/// As a fourth voter that has not started, it would make the next lost volume cost the quorum.
+#[test]
+fn a_newcomer_waits_for_the_slot_of_a_learner_that_is_catching_up() {
+    check(Shape::Auto, [1_283, 1_384]);
+}
+
 #[test]
 fn two_member_clusters_keep_working_when_the_leader_is_removed() {
     check(Shape::Pair, 4_000..4_040);
