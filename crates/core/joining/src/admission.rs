@@ -149,9 +149,11 @@ fn check_direct_vote(
     // votes, and so do five. So even a newcomer that never starts does no harm. This is the usual
     // case when a member is replaced, because the old member has just been removed.
     if newcomer.wants_vote && voters.is_multiple_of(2) {
-        // A promotion would make the number odd, so the newcomer lets it go first. But a learner
-        // that is stuck must not keep the cluster from replacing a voter, so this wait is limited.
-        if expects_promotion && waited < SILENCE {
+        // A promotion would make the number odd, so the newcomer lets it go first. A learner that
+        // does not respond may be just starting, and be promoted too. But a stuck or dead learner
+        // must not keep the cluster from replacing a voter, so this wait is limited.
+        let has_silent_learner = membership.learners().any(|learner| presence(learner).is_none());
+        if (expects_promotion || has_silent_learner) && waited < SILENCE {
             return Err(AdmissionError::IdleLearners(learners));
         }
         return Ok(());

@@ -128,7 +128,7 @@ fn a_compaction_is_given_up_if_it_can_no_longer_make_room() {
 /// As a fourth voter that has not started, it would make the next lost volume cost the quorum.
 #[test]
 fn a_newcomer_waits_for_the_slot_of_a_learner_that_is_catching_up() {
-    check(Shape::Auto, [1_283, 1_384]);
+    check(Shape::Auto, [1_283, 1_384, 1_423]);
 }
 
 #[test]

@@ -35,8 +35,8 @@ fn decide(members: &str, wants_vote: bool, waited: Duration) -> &'static str {
 fn a_new_member_skips_the_learner_stage_only_if_quorum_stays_safe() {
     for (clusters, expected) in [
         ("v vv vvv", ["learner", "learner"]),
-        ("vvS vvX vvM vvvxS", ["voter", "voter"]),
-        ("vvC vvvS vvvX vvvM vvvvxS", ["soon", "voter"]),
+        ("vvS vvM vvvxS", ["voter", "voter"]),
+        ("vvC vvX vvvS vvvX vvvM vvvvxS", ["soon", "voter"]),
         ("vvvC vS vX vvxS vvuS vvpS", ["waits", "waits"]),
     ] {
         for members in clusters.split(' ') {
