@@ -106,7 +106,10 @@ fn a_zero_checkpoint_clears_the_remaining_ttl_of_a_lease() {
     let checkpointed = Bytes::from_static(b"\x08\x09\x10\xd8\x04\x18\xac\x02");
     rows.0.insert((Bucket::Lease, Bytes::copy_from_slice(&9_i64.to_be_bytes())), checkpointed);
     let (machine, _) = crate::Machine::restore(&rows, settings(), SnapshotBase::default()).unwrap();
-    assert_eq!(machine.leases().get(LeaseId(9)).unwrap().remaining_ttl_seconds, 300);
+
+    // At this version, a stored checkpoint is not trusted, but it still has to be cleared.
+    let restored = machine.leases().get(LeaseId(9)).unwrap().clone();
+    assert_eq!((restored.remaining_ttl_seconds, restored.has_visible_checkpoint()), (0, true));
 
     let applied = peer.request(&checkpoint(9, 0));
     assert_eq!(applied.ops.len(), 1);
