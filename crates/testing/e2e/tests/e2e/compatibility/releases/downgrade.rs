@@ -24,6 +24,11 @@ fn begin(from: Program, to: Program, leader: usize) -> Cluster {
     members[OURS].ok("maintenance/downgrade", request("ENABLE", name_of(to)));
     cluster.members().iter().for_each(|member| wait_cluster_version(member, name_of(to)));
     assert!(is_downgrading(&cluster));
+
+    let repeated = members[OURS].call("maintenance/downgrade", request("ENABLE", name_of(to)));
+    assert_eq!(repeated["message"], "etcdserver: cluster has a downgrade job in progress");
+    let expected = json!({"enabled": true, "targetVersion": format!("{}.0", name_of(to))});
+    assert_eq!(members[OURS].status()["downgradeInfo"], expected);
     cluster
 }
 
