@@ -178,7 +178,7 @@ impl Transport {
     }
 
     /// Adds a remote: a member known only from its own requests, until this member applies the log
-    /// entry that adds it. No effect if the member is already known, or if there are
+    /// entry that adds it. No effect if the member is already known or was removed, or if there are
     /// [`limits::REMOTES_MAX`] remotes.
     pub fn add_remote(&self, id: NodeId, urls: &[String]) {
         let local = id == self.0.shared.options.local_id;
@@ -189,6 +189,14 @@ impl Transport {
         if peers.find(id).is_some() || peers.remotes.len() >= limits::REMOTES_MAX {
             return;
         }
+
+        // A removed member sends requests until it learns of its removal, and nothing would remove
+        // it a second time. The node reports a removal before it calls `remove_peer`, so this check
+        // under the lock cannot miss a removal that has already dropped the peer.
+        if self.0.shared.api.is_removed(id) {
+            return;
+        }
+
         tracing::info!(peer = %id, ?urls, "added remote");
         let remote = Peer::start(&self.0.shared, id, parse_urls(urls), Relation::Remote);
         peers.remotes.insert(id, remote);

@@ -147,6 +147,18 @@ async fn removed_peer_gets_nothing_and_its_streams_end() {
 }
 
 #[tokio::test]
+async fn a_late_request_of_a_removed_member_does_not_make_it_a_remote() {
+    let (a, b) = pair().await;
+    a.node.removed.lock().insert(b.id);
+    a.transport.remove_peer(b.id);
+
+    a.transport.add_remote(b.id, &[b.url()]);
+    assert!(a.transport.stats().is_empty());
+    a.stop().await;
+    b.stop().await;
+}
+
+#[tokio::test]
 async fn next_url_is_tried_after_a_failure() {
     let (a, b) = (Member::start(0xa).await, Member::start(0xb).await);
     let (closed, closed_address) = listen().await;
