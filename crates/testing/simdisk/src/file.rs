@@ -15,10 +15,12 @@ use rand::Rng as _;
 
 use crate::content::Change;
 use crate::tree::{Fate, Inode, State};
+use crate::{Access, Hook};
 
 /// An open handle of a simulated file.
 pub(crate) struct SimFile {
     pub(crate) state: Arc<Mutex<State>>,
+    pub(crate) hook: Hook,
     pub(crate) inode: Inode,
     pub(crate) handle: u64,
     pub(crate) boot: u64,
@@ -74,6 +76,7 @@ impl SimFile {
 
 impl BlockFile for SimFile {
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+        (self.hook)(Access::Read, &self.path)?;
         Ok(self.lock()?.file(self.inode)?.data.read(offset, buf))
     }
 
@@ -103,6 +106,7 @@ impl BlockFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        (self.hook)(Access::Sync, &self.path)?;
         let mut state = self.lock()?;
         let fate = state.boundary()?;
         let (fail, lies) = (state.sync_fails(), state.syncs_lie);

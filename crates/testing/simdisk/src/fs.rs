@@ -14,13 +14,13 @@ use parking_lot::Mutex;
 
 use crate::file::SimFile;
 use crate::tree::{Fate, State};
+use crate::{Access, Hook};
 
 /// The simulated file system, as programs use it.
 pub(crate) struct SimFs {
     pub(crate) state: Arc<Mutex<State>>,
+    pub(crate) hook: Hook,
 }
-
-impl SimFs {}
 
 impl Disk for SimFs {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn BlockFile>> {
@@ -47,7 +47,8 @@ impl Disk for SimFs {
         let boot = state.boot;
         drop(state);
         let state = Arc::clone(&self.state);
-        Ok(Arc::new(SimFile { state, inode, handle, boot, mode, path: path.to_path_buf() }))
+        let hook = Arc::clone(&self.hook);
+        Ok(Arc::new(SimFile { state, hook, inode, handle, boot, mode, path: path.to_path_buf() }))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -100,6 +101,7 @@ impl Disk for SimFs {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        (self.hook)(Access::RemoveDirectory, path)?;
         let mut state = self.state.lock();
         state.check_power()?;
         let inode = state.find(path)?;
@@ -110,6 +112,7 @@ impl Disk for SimFs {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        (self.hook)(Access::List, dir)?;
         let state = self.state.lock();
         state.check_power()?;
         state.names(state.find(dir)?)

@@ -19,7 +19,8 @@ mod tests;
 mod tree;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use disk::{Disk, WriteProfile};
@@ -46,6 +47,21 @@ impl Default for FileSystem {
     }
 }
 
+/// An operation that [`SimDisk::intercepted`] announces before it happens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Lists a directory.
+    List,
+    /// Reads from a file.
+    Read,
+    /// Syncs a file.
+    Sync,
+    /// Removes a directory.
+    RemoveDirectory,
+}
+
+type Hook = Arc<dyn Fn(Access, &Path) -> io::Result<()> + Send + Sync>;
+
 /// A simulated disk. Clones share the same files; [`SimDisk::fork`] creates an independent copy.
 #[derive(Clone)]
 pub struct SimDisk {
@@ -62,7 +78,18 @@ impl SimDisk {
     /// Returns the interface through which programs use the simulated disk.
     #[must_use]
     pub fn disk(&self) -> Arc<dyn Disk> {
-        Arc::new(SimFs { state: Arc::clone(&self.state) })
+        self.intercepted(|_, _| Ok(()))
+    }
+
+    /// Like [`SimDisk::disk`], but calls `hook` before each [`Access`]. If the hook returns an
+    /// error, the access fails with that error. The hook may also change files, as another process
+    /// could do at that moment.
+    #[must_use]
+    pub fn intercepted(
+        &self,
+        hook: impl Fn(Access, &Path) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Arc<dyn Disk> {
+        Arc::new(SimFs { state: Arc::clone(&self.state), hook: Arc::new(hook) })
     }
 
     /// Changes how the disk behaves from now on.
