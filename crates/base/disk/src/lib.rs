@@ -85,6 +85,12 @@ pub trait Disk: Send + Sync {
     /// File system errors.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
+    /// Removes a directory if it is empty.
+    ///
+    /// # Errors
+    /// File system errors; `DirectoryNotEmpty` if it has content.
+    fn remove_dir(&self, path: &Path) -> io::Result<()>;
+
     /// Removes a directory with all its content.
     ///
     /// # Errors

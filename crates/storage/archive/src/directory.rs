@@ -73,10 +73,21 @@ impl DirectoryStore {
     /// files do not count as content.
     fn remove_if_empty(&self, dir: &Path) -> io::Result<()> {
         for dir in dir.ancestors().take_while(|dir| *dir != self.root) {
-            if !self.list_path(dir)?.iter().all(|name| name.ends_with(UNFINISHED)) {
+            let names = self.list_path(dir)?;
+            if !names.iter().all(|name| name.ends_with(UNFINISHED)) {
                 return self.disk.sync_dir(dir);
             }
-            ignore_missing(self.disk.remove_dir_all(dir))?;
+            for name in names {
+                ignore_missing(self.disk.remove_file(&dir.join(name)))?;
+            }
+
+            // Another writer may have stored an object since the listing. That object must stay.
+            match self.disk.remove_dir(dir) {
+                Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => {
+                    return self.disk.sync_dir(dir);
+                }
+                removed => ignore_missing(removed)?,
+            }
         }
         Ok(())
     }

@@ -577,3 +577,20 @@ fn a_failed_write_to_a_directory_store_leaves_no_empty_directory() {
     store.put("history/bases/2/part", Bytes::from("content")).unwrap_err();
     assert_eq!(store.list("history/bases").unwrap(), ["1"]);
 }
+
+#[test]
+fn removing_an_emptied_directory_spares_an_object_that_another_writer_has_just_stored() {
+    let sim = SimDisk::new(1);
+    let other = DirectoryStore::new(sim.disk(), "/archive".into());
+    let disk = sim.intercepted(move |access, path| {
+        if access == simdisk::Access::RemoveDirectory && path.ends_with("group") {
+            other.put("history/group/new", Bytes::new()).unwrap();
+        }
+        Ok(())
+    });
+
+    let store = DirectoryStore::new(disk, "/archive".into());
+    store.put("history/group/old", Bytes::new()).unwrap();
+    store.delete(&["history/group/old".to_owned()]).unwrap();
+    assert_eq!(store.list("history/group").unwrap(), ["new"]);
+}

@@ -127,6 +127,10 @@ impl Disk for OwnerDisk {
         OsDisk.remove_file(path)
     }
 
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        OsDisk.remove_dir(path)
+    }
+
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         OsDisk.remove_dir_all(path)
     }

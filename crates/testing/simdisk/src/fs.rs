@@ -100,6 +100,16 @@ impl Disk for SimFs {
         fate.finish()
     }
 
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        (self.hook)(Access::RemoveDirectory, path)?;
+        let mut state = self.state.lock();
+        state.check_power()?;
+        if !state.names(state.find(path)?)?.is_empty() {
+            return Err(io::ErrorKind::DirectoryNotEmpty.into());
+        }
+        remove_tree(&mut state, path)
+    }
+
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         (self.hook)(Access::RemoveDirectory, path)?;
         let mut state = self.state.lock();
