@@ -122,9 +122,14 @@ impl Appender {
             // The entries were purged or replaced by a snapshot, a file of the log is corrupt, or
             // the file system has failed. The read is not retried in any of these cases.
             Err(error) => {
-                tracing::warn!(history = %self.history, index = index.0, error = with_causes(&error), "the \
-                    log no longer has entries that the archive lacks, so that history ends here; \
-                    raise --max-wals to tolerate longer outages of the archive store");
+                tracing::warn!(
+                    history = %self.history,
+                    index = index.0,
+                    error = with_causes(&error),
+                    "failed to read entries that the archive lacks from the log, so that history \
+                    ends here; if they were purged, raise --max-wals to tolerate longer outages of \
+                    the archive store"
+                );
                 Appended::Lost(index)
             }
         }
