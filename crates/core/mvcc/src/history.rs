@@ -9,7 +9,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use types::{LeaseId, RevKey};
+use types::{LeaseId, RevKey, Revision};
 
 /// The stored rows of the `key` bucket, by revision.
 pub trait History {
@@ -31,6 +31,32 @@ pub trait History {
         from: RevKey,
         visit: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
     ) -> Result<(), HistoryError>;
+
+    /// Whether the store has been compacted beyond `revision` by now. Only then may a row that was
+    /// found in the index at `revision` be missing; otherwise the database has lost the row.
+    ///
+    /// The default is for callers that keep the store from changing while they read.
+    fn is_compacted(&self, _revision: Revision) -> bool {
+        false
+    }
+}
+
+/// Reads a row that the index has listed for a read at `read_revision`. Returns `None` if a
+/// compaction has deleted the row since then.
+///
+/// # Errors
+///
+/// If the row cannot be read, or is missing although no compaction can have deleted it.
+pub(crate) fn indexed_row(
+    history: &dyn History,
+    row: RevKey,
+    read_revision: Revision,
+) -> Result<Option<Bytes>, HistoryError> {
+    let value = history.value(row)?;
+    if value.is_none() && !history.is_compacted(read_revision) {
+        return Err(HistoryError::lost_row(row.main));
+    }
+    Ok(value)
 }
 
 /// Reading old revisions from the database failed. This member must stop, because its data could
@@ -38,6 +64,14 @@ pub trait History {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("read key history: {0}")]
 pub struct HistoryError(pub String);
+
+impl HistoryError {
+    /// The error for a row that the index lists, but the database lacks.
+    #[must_use]
+    pub fn lost_row(revision: Revision) -> Self {
+        Self(format!("no row at revision {revision}"))
+    }
+}
 
 /// The information about leases that the store needs.
 pub trait LeaseView {

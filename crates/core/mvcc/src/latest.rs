@@ -162,9 +162,7 @@ impl Latest {
     /// Like [`Self::load`], for callers that hold the store's lock. The key cannot change under the
     /// lock, and no compaction deletes a key's latest pair, so a missing row is an error.
     pub(crate) fn load_locked(&self, history: &dyn History) -> Result<Pair, HistoryError> {
-        let missing =
-            || HistoryError(format!("no row at revision {}", self.without_value().mod_revision));
-        self.load(history)?.ok_or_else(missing)
+        self.load(history)?.ok_or_else(|| HistoryError::lost_row(self.without_value().mod_revision))
     }
 
     /// The user key, if it is the first field of the encoded message, as in all messages that etcd

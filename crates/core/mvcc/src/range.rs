@@ -19,7 +19,7 @@ use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use types::{EtcdError, KeyRange, RevKey, Revision};
 
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, indexed_row};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
@@ -139,14 +139,9 @@ impl Store {
             Ok(cursor)
         });
 
-        match stepped.map(|cursor| cursor.assemble(history, &Unlimited)) {
+        match stepped {
+            Ok(cursor) => cursor.into_reply(history, &Unlimited),
             Err(error) => Ok(Err(error)),
-            Ok(Ok(reply)) => Ok(Ok(reply)),
-            // The store cannot change during this call, so no compaction has deleted a row since
-            // the range began. A missing row is therefore a fault of this member.
-            Ok(Err(Interrupted::Missing(at))) => Err(HistoryError(format!("no row at {at:?}"))),
-            // Reading a row has failed. `NoRoom` cannot occur, because the memory is unlimited.
-            Ok(Err(other)) => other.into_result(),
         }
     }
 
@@ -437,12 +432,12 @@ impl RangeCursor {
 
             let pair = match &item.pair {
                 PairRef::InMemory(pair) => pair.clone(),
-                PairRef::OnDisk { revision, .. } => match history.value(*revision)? {
-                    Some(row) => self.shape.pair_of(&row)?,
-                    // A compaction has deleted the row since the step that found it. A row that a
-                    // corrupt database has lost looks the same from here.
-                    None => return Ok(Err(EtcdError::Compacted)),
-                },
+                PairRef::OnDisk { revision, .. } => {
+                    match indexed_row(history, *revision, self.whole_revision())? {
+                        Some(row) => self.shape.pair_of(&row)?,
+                        None => return Ok(Err(EtcdError::Compacted)),
+                    }
+                }
             };
             bytes += pair.len();
             kvs.push(pair);
@@ -558,7 +553,8 @@ impl RangeCursor {
         history: &dyn History,
         memory: &dyn ReplyMemory,
     ) -> Result<RangeReply, Interrupted> {
-        let loader = Loader { history, memory, shape: self.shape };
+        let whole_revision = self.whole_revision();
+        let loader = Loader { history, memory, shape: self.shape, whole_revision };
         let count = self.total();
 
         // Only a sort by value needs values before the limit is applied.

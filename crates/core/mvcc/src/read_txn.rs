@@ -19,7 +19,9 @@ use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 use types::{EtcdError, Revision};
 
 use crate::compare::{holds_for, holds_for_all};
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, indexed_row};
+use crate::kv::Pair;
+use crate::pair_ref::PairRef;
 use crate::range::{CursorStep, Cursors, RangeCursor, ReplyMemory};
 use crate::store::Store;
 use crate::txn::{OpReply, TxnReply};
@@ -167,9 +169,13 @@ impl ReadTxn {
             // memory.
             let mut is_compacted = false;
             let pairs = cursor.into_pairs().map_while(|pair| {
-                let pair = pair.load(history).transpose();
-                is_compacted = pair.is_none();
-                pair
+                let revision = match pair {
+                    PairRef::InMemory(pair) => return Some(Ok(pair)),
+                    PairRef::OnDisk { revision, .. } => revision,
+                };
+                let row = indexed_row(history, revision, self.revision).transpose();
+                is_compacted = row.is_none();
+                Some(row?.map(|row| Pair::from(&row[..])))
             });
             succeeded = holds_for_all(compare, pairs.map(|pair| holds_for(compare, &pair?)))?;
 

@@ -102,7 +102,7 @@ impl Feed {
                 for latest in chunk.drain(..) {
                     // The value may have to be read from the database. If its row is gone, the key
                     // has changed since the scan, and that change is queued for the reader.
-                    let Some(pair) = latest.load(state)? else { continue };
+                    let Some(pair) = state.load(&latest)? else { continue };
                     let pair =
                         KvView::parse(&pair).map_err(|error| HistoryError(error.to_string()))?;
                     copy(Change::Put(pair));

@@ -5,10 +5,10 @@
 //!             stops at once only if the reply can never fit.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
 
-use types::{EtcdError, RevKey};
+use types::{EtcdError, RevKey, Revision};
 
 use super::{Item, Shape};
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, indexed_row};
 use crate::kv::Pair;
 use crate::pair_ref::PairRef;
 
@@ -55,9 +55,8 @@ impl ReplyMemory for Unlimited {
 
 /// Why a reply is incomplete.
 pub(super) enum Interrupted {
-    /// The database has no row at this revision. Normally a compaction has deleted it, but a row
-    /// that a corrupt database has lost looks the same from here.
-    Missing(RevKey),
+    /// A compaction has deleted a row since the step that found it.
+    Compacted,
     NoRoom,
     History(HistoryError),
 }
@@ -72,7 +71,7 @@ impl Interrupted {
     /// Separates the errors for the client from the faults of this member.
     pub(super) fn into_result<T>(self) -> Result<Result<T, EtcdError>, HistoryError> {
         match self {
-            Self::Missing(_) => Ok(Err(EtcdError::Compacted)),
+            Self::Compacted => Ok(Err(EtcdError::Compacted)),
             Self::NoRoom => Ok(Err(EtcdError::RequestTooManyRequests)),
             Self::History(fault) => Err(fault),
         }
@@ -84,13 +83,15 @@ pub(super) struct Loader<'a> {
     pub(super) history: &'a dyn History,
     pub(super) memory: &'a dyn ReplyMemory,
     pub(super) shape: Shape,
+    /// A compaction up to this revision deletes no row that the range needs.
+    pub(super) whole_revision: Revision,
 }
 
 impl Loader<'_> {
     /// Reads one pair, without counting its memory.
     pub(super) fn read(&self, revision: RevKey) -> Result<Pair, Interrupted> {
-        let row = self.history.value(revision)?.ok_or(Interrupted::Missing(revision))?;
-        Ok(self.shape.pair_of(&row)?)
+        let row = indexed_row(self.history, revision, self.whole_revision)?;
+        Ok(self.shape.pair_of(&row.ok_or(Interrupted::Compacted)?)?)
     }
 
     /// Brings the pairs of all items into memory.

@@ -160,3 +160,30 @@ fn a_put_that_keeps_its_value_does_not_replace_a_malformed_row_by_an_empty_value
     let txn = TxnRequest { success: vec![op(keep)], ..TxnRequest::default() };
     assert!(fixture.store.txn(&txn, &any_lease, &fixture.rows).is_err());
 }
+
+#[test]
+fn a_row_that_the_database_has_lost_is_not_reported_as_compacted() {
+    let mut fixture = filled();
+    fixture.compact_fully(fixture.store.current_revision().0);
+    fixture.rows.key.pop_first();
+
+    let by_value =
+        RangeRequest { sort_target: SortTarget::Value.into(), limit: 1, ..range("k", "l") };
+    let selected = RangeRequest { sort_order: SortOrder::Descend.into(), ..by_value.clone() };
+    let stepped = |request: &RangeRequest| {
+        let mut cursor = fixture.store.cursor(request).unwrap();
+        assert_eq!(cursor.step(&fixture.store, usize::MAX), Ok(CursorStep::Done));
+        cursor
+    };
+    for request in [range("k", "l"), by_value, selected] {
+        assert!(stepped(&request).into_reply(&fixture.rows, &Unlimited).is_err(), "{request:?}");
+    }
+    assert!(stepped(&range("k", "l")).drain(usize::MAX, &fixture.rows).is_err());
+
+    let compare =
+        Compare { key: "k00".into(), target: CompareTarget::Value.into(), ..Compare::default() };
+    let mut txn =
+        fixture.store.read_txn(&TxnRequest { compare: vec![compare], ..Default::default() });
+    assert_eq!(txn.step(&fixture.store, usize::MAX), Ok(CursorStep::Done));
+    assert!(txn.decide(&fixture.rows).is_err());
+}

@@ -100,6 +100,10 @@ impl History for Rows {
         }
         Ok(())
     }
+
+    fn is_compacted(&self, revision: Revision) -> bool {
+        self.scheduled.is_some_and(|compacted| revision.0 < compacted)
+    }
 }
 
 /// How many rows were read.

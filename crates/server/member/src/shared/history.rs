@@ -8,7 +8,7 @@ use backend::{EngineError, Overlay, Reader, View};
 use bolt::Cursor;
 use bytes::Bytes;
 use mvcc::{History, HistoryError};
-use types::{Bucket, RevKey, with_causes};
+use types::{Bucket, RevKey, Revision, with_causes};
 
 /// A reader that must not block gives up after this many values, which take about 50 µs.
 const NONBLOCKING_VALUES_MAX: usize = 32;
@@ -102,6 +102,10 @@ impl History for RowReader<'_> {
     ) -> Result<(), HistoryError> {
         self.newer.scan(from, visit)
     }
+
+    fn is_compacted(&self, revision: Revision) -> bool {
+        self.newer.is_compacted(revision)
+    }
 }
 
 /// Supplies the rows from which a state machine is restored, out of a view of the database.
@@ -166,7 +170,6 @@ pub fn read_error(error: &EngineError) -> HistoryError {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
-    use types::Revision;
 
     use apply::Source as _;
     use backend::{BoltEngine, Engine as _};

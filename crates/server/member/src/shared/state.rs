@@ -18,7 +18,8 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use apply::Machine;
 use backend::{Engine, Overlay, Sizes, View};
 use bytes::Bytes;
-use mvcc::{History, HistoryError};
+use mvcc::kv::Pair;
+use mvcc::{History, HistoryError, Latest};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::Notify;
 use types::{Bucket, LogIndex, NodeId, Op, RevKey, Revision};
@@ -183,6 +184,25 @@ impl State {
         Some((AllRows { overlay: overlay.clone(), view: self.view(), revision }, look(store)))
     }
 
+    /// Reads the whole pair for an entry that was taken from the index earlier. May block. Returns
+    /// `None` if the key has changed since then, and a compaction has deleted the pair.
+    ///
+    /// # Errors
+    /// If the row cannot be read, or is missing although its key has not changed.
+    pub fn load(&self, latest: &Latest) -> Result<Option<Pair>, HistoryError> {
+        if let Some(pair) = latest.load(self)? {
+            return Ok(Some(pair));
+        }
+
+        let wanted = latest.without_value();
+        let published = self.blocking_read();
+        let current = published.machine.store().latest(wanted.key);
+        if current.is_some_and(|pair| pair.without_value().mod_revision == wanted.mod_revision) {
+            return Err(HistoryError::lost_row(wanted.mod_revision));
+        }
+        Ok(None)
+    }
+
     /// Returns the size of the database. Rows that wait for a commit are included, rounded down to
     /// whole pages, so that the reported size grows with a client's writes without delay.
     pub fn sizes(&self) -> Sizes {
@@ -323,5 +343,9 @@ impl History for State {
             (published.overlay.clone(), self.view())
         };
         OverlayHistory { overlay: &overlay, view: &view }.scan(from, visit)
+    }
+
+    fn is_compacted(&self, revision: Revision) -> bool {
+        revision < self.blocking_read().machine.store().compacted_revision()
     }
 }

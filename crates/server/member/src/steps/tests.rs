@@ -8,14 +8,16 @@ use std::time::Duration;
 use consensus::Input;
 use lease::Renewal;
 use membership::Release;
-use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
+use mvcc::History as _;
+use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest, LeaseRevokeRequest, PutRequest};
 use proto::raftpb::{self, Entry, MessageType};
-use types::{LeaseId, NodeId};
+use types::{Bucket, LeaseId, NodeId, Op, RevKey, Revision};
 
 use super::fixture::lone::{Lone, STEP};
 use super::*;
 use crate::message::{ApplyJob, ToApply, ToRaft};
 use crate::requests::renewals;
+use crate::shared::history::RowReader;
 
 const LEASE: LeaseId = LeaseId(1);
 /// More than half of the lease's TTL.
@@ -188,4 +190,32 @@ fn flushing_entries_not_yet_confirmed_by_the_wal_panics() {
     steps.apply.receive(ToApply::Job(ApplyJob::Entries(vec![entry].into_iter(), receipt)));
     steps.apply.run(&*host).unwrap();
     steps.flush.run(&*host).unwrap();
+}
+
+#[test]
+fn a_missing_row_is_an_error_unless_a_compaction_explains_it() {
+    let (host, mut steps) = fixture::start(Tuning::default(), |options| {
+        options.store.memory_bytes = 0;
+    });
+    let put = PutRequest { key: "k".into(), value: vec![7; 1000].into(), ..Default::default() };
+    let put = InternalRaftRequest { put: Some(put), ..Default::default() };
+    let compaction = Some(CompactionRequest { revision: 3, physical: false });
+    let shared = Arc::clone(&steps.shared);
+    let mut apply = |index, request| {
+        steps.apply.receive(fixture::entry(index, request));
+        steps.apply.run(&*host).unwrap();
+    };
+
+    apply(1, put.clone());
+    let latest = shared.state.read().machine.store().latest(b"k").unwrap().clone();
+    let row = RevKey::new(Revision(2), 0).to_live().to_vec();
+    shared.state.write().overlay.extend([Op::delete(Bucket::Key, row)]);
+    let rows = RowReader::new(shared.state.view(), &*shared.state);
+    assert!(shared.state.load(&latest).is_err());
+    assert!(!rows.is_compacted(Revision(2)));
+
+    apply(2, put);
+    apply(3, InternalRaftRequest { compaction, ..Default::default() });
+    assert_eq!(shared.state.load(&latest), Ok(None));
+    assert!(rows.is_compacted(Revision(2)) && !rows.is_compacted(Revision(3)));
 }

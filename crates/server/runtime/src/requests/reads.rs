@@ -209,7 +209,7 @@ impl Handle {
     pub fn load_pair(&self, latest: &Latest) -> Option<Pair> {
         let (state, mut latest) = (&*self.inner().shared.state, latest.clone());
         for _ in 0..2 {
-            if let Some(pair) = self.settle(latest.load(state).map(Ok)).ok()? {
+            if let Some(pair) = self.settle(state.load(&latest).map(Ok)).ok()? {
                 return Some(pair);
             }
             latest =
