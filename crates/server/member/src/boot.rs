@@ -18,6 +18,8 @@ mod pair;
 mod received;
 pub mod repair;
 mod stored;
+#[cfg(test)]
+mod tests;
 pub mod volume;
 
 use std::path::Path;
@@ -45,7 +47,7 @@ use crate::shared::history::ViewSource;
 pub(crate) use self::adoption::adoption_op;
 pub use self::error::{BootError, ContradictionError};
 pub(crate) use self::received::replace_database;
-pub(crate) use self::stored::source_log;
+pub(crate) use self::stored::{read_origin, source_log};
 
 /// How many directories above `member/snap` the first start may have created: `member`, the data
 /// directory and its parent.
@@ -91,6 +93,8 @@ pub struct Booted {
     pub found: Found,
     /// The membership and log position according to the files, for comparison with the peers.
     pub stored: joining::Stored,
+    /// Where the data came from, if the cluster was restored or recovered.
+    pub origin: Option<archive::Origin>,
 }
 
 impl Booted {
@@ -436,7 +440,8 @@ fn assemble(
     let engine = Box::new(database.check()?);
     let (machine, restored) = restored?;
 
-    let stored = stored::read(&machine, engine.view().as_ref(), &replay);
+    let origin = read_origin(engine.view().as_ref(), metadata.cluster_id)?;
+    let stored = stored::read(&machine, origin.as_ref(), &replay);
     let clean_stop = CleanStop::open(Arc::clone(&options.disk), &options.paths.wal, &replay);
 
     let recovered = Recovered {
@@ -474,6 +479,7 @@ fn assemble(
         settings,
         found,
         stored,
+        origin,
     })
 }
 

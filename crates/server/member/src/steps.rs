@@ -10,7 +10,7 @@ mod compact;
 mod duties;
 mod fetch;
 #[cfg(test)]
-mod fixture;
+pub(crate) mod fixture;
 mod flush;
 mod handles;
 mod log;
@@ -157,7 +157,7 @@ impl Steps {
         }
 
         let published = Published::new(machine, restored.ops, receipt);
-        let state = State::new(metadata.node_id, published, engine.as_ref());
+        let state = State::new(metadata.node_id, published, engine.as_ref(), booted.origin);
         let (waiters, raft_end, apply_end) = Waiters::new(metadata.node_id, Arc::clone(&clock));
         let shared =
             Arc::new(Shared::new(metadata.node_id, state, waiters, options, tuning, clock));

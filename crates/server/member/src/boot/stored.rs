@@ -2,13 +2,14 @@
 //! membership, the last committed entry, the last write, and where the data came from.
 
 use apply::Machine;
-use backend::View;
+use archive::Origin;
+use backend::{EngineError, View};
 use joining::{SourceLog, Stored};
 use proto::raftpb::{ConfChange, EntryType};
 use types::{ClusterId, LogIndex, Term};
 use wal::Replay;
 
-pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
+pub(super) fn read(machine: &Machine, origin: Option<&Origin>, log: &Replay) -> Stored {
     // A crash may have lost the last commit index, but whatever was applied is committed.
     let index = log.hard_state.commit.max(machine.consistent_index().0);
 
@@ -29,12 +30,6 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
         }
     }
 
-    // Only a restored or recovered cluster has an origin. A row that cannot be read or decoded, or
-    // that was written for another cluster ID, counts as missing.
-    let (bucket, key) = archive::Origin::ROW;
-    let row = view.get(bucket, key).ok().flatten();
-    let origin = row.and_then(|row| archive::Origin::parse(&row, logged.cluster_id));
-
     // If no entry has this index, it is the index of the snapshot. It could also lie beyond the end
     // of the log, but then `Driver::new` fails the start, and the result is not used.
     let last_committed = log.entries.iter().rfind(|entry| entry.index == index);
@@ -44,14 +39,24 @@ pub(super) fn read(machine: &Machine, view: &dyn View, log: &Replay) -> Stored {
         last_write: last_write(machine, log),
         committed,
         logged,
-        source_log: origin.as_ref().map(source_log).unwrap_or_default(),
+        source_log: origin.map(source_log).unwrap_or_default(),
         origin: origin.map(|origin| ClusterId(origin.source)),
     }
 }
 
+/// Reads where the data of a restored or recovered cluster came from. Returns `None` for any other
+/// cluster, and for a row that is malformed or was written for another ID than `cluster`.
+pub(crate) fn read_origin(
+    view: &dyn View,
+    cluster: ClusterId,
+) -> Result<Option<Origin>, EngineError> {
+    let (bucket, key) = Origin::ROW;
+    Ok(view.get(bucket, key)?.and_then(|row| Origin::parse(&row, cluster)))
+}
+
 /// A restored or recovered cluster is made from the data of another cluster. Returns how much of
 /// that other cluster's log the data covers.
-pub(crate) fn source_log(origin: &archive::Origin) -> SourceLog {
+pub(crate) fn source_log(origin: &Origin) -> SourceLog {
     // etch 0.5 did not record `committed_index`. If the data was restored from a snapshot, `index`
     // can be used instead, because a snapshot has only committed entries.
     let committed_index = if origin.is_recovered { origin.committed_index } else { origin.index };

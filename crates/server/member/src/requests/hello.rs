@@ -43,7 +43,7 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
 
     let (commit_term, commit) =
         shared.raft.status().map(|status| (status.commit_term, status.commit)).unwrap_or_default();
-    let origin = shared.state.origin(membership.cluster_id);
+    let origin = shared.state.origin();
     let leader = view.leader.and_then(|id| membership.members.get(&id)).map(Identity::of);
     Running {
         leader,

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use apply::Machine;
+use archive::Origin;
 use backend::{Engine, Overlay, Sizes, View};
 use bytes::Bytes;
 use mvcc::kv::Pair;
@@ -76,6 +77,8 @@ pub struct State {
     /// Notified after each writer has released `published`.
     unlocked: Notify,
     view: RwLock<Arc<dyn View>>,
+    /// A copy of a row that changes only when a snapshot replaces the database.
+    origin: RwLock<Option<Origin>>,
     total_bytes: AtomicU64,
     in_use_bytes: AtomicU64,
     /// The size of the rows that are applied but not committed to the database yet.
@@ -92,11 +95,17 @@ pub struct State {
 }
 
 impl State {
-    pub(crate) fn new(local: NodeId, published: Published, engine: &dyn Engine) -> Self {
+    pub(crate) fn new(
+        local: NodeId,
+        published: Published,
+        engine: &dyn Engine,
+        origin: Option<Origin>,
+    ) -> Self {
         let state = Self {
             published: RwLock::new(published),
             unlocked: Notify::new(),
             view: RwLock::new(engine.view()),
+            origin: RwLock::new(origin),
             total_bytes: engine.sizes().total_bytes.into(),
             in_use_bytes: engine.sizes().in_use_bytes.into(),
             waiting_bytes: AtomicU64::default(),
@@ -155,11 +164,9 @@ impl State {
     }
 
     /// Returns where the cluster's data came from, if the cluster was restored from a backup or
-    /// recovered from a data directory. Reads the database. A read error also yields `None`, and so
-    /// does a row that is malformed or was written for another ID than `cluster`.
-    pub fn origin(&self, cluster: types::ClusterId) -> Option<archive::Origin> {
-        let (bucket, key) = archive::Origin::ROW;
-        archive::Origin::parse(&self.view().get(bucket, key).ok()??, cluster)
+    /// recovered from a data directory.
+    pub fn origin(&self) -> Option<Origin> {
+        self.origin.read().clone()
     }
 
     /// Returns the log positions at which the term rises by more than one, as recorded in the
@@ -242,6 +249,10 @@ impl State {
 
     pub(crate) fn set_view(&self, view: Arc<dyn View>) {
         *self.view.write() = view;
+    }
+
+    pub(crate) fn set_origin(&self, origin: Option<Origin>) {
+        *self.origin.write() = origin;
     }
 
     pub(crate) fn set_sizes(&self, sizes: Sizes) {

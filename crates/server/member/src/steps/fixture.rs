@@ -43,7 +43,7 @@ impl Clock for Surroundings {
 }
 
 /// Starts a member on a simulated disk. `change` adjusts its options.
-pub(super) fn start(
+pub(crate) fn start(
     tuning: Tuning,
     change: impl FnOnce(&mut Options),
 ) -> (Arc<Surroundings>, Steps) {

@@ -56,7 +56,7 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         matched: progress.matched,
         is_silent: !progress.recent_active,
     });
-    let origin = handle.inner().shared.state.origin(handle.cluster_id());
+    let origin = handle.inner().shared.state.origin();
     Report {
         id: status.member_id.0,
         leader: status.leader.unwrap_or_default().0,

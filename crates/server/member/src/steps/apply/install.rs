@@ -64,6 +64,10 @@ impl Apply {
         let peers = members.filter(|member| member.id != self.shared.local);
         let peers = peers.map(|member| (member.id, member.peer_urls.clone())).collect();
 
+        // A member that has joined a restored cluster learns the cluster's origin only now.
+        let origin = boot::read_origin(view.as_ref(), self.settings.cluster_id);
+        self.shared.state.set_origin(origin.map_err(FatalError::during("read database"))?);
+
         self.replace_state(Published::new(machine, restored.ops, receipt), view)?;
         host.send(Message::Publish);
 

@@ -103,7 +103,7 @@ impl Chooser {
 
     /// Lists the histories of this cluster, and of the cluster that it was restored from.
     pub(super) fn survey(&self, store: &dyn Store) -> Result<Vec<Candidate>, StoreError> {
-        let source = self.origin().map(|origin| ClusterId(origin.source));
+        let source = self.shared.state.origin().map(|origin| ClusterId(origin.source));
         let mut ids = archive::histories(store)?;
         ids.retain(|id| id.cluster == self.cluster || Some(id.cluster) == source);
 
@@ -305,7 +305,7 @@ impl Chooser {
     /// that member still remembers a history (`bookmark`), whereas a freshly restored member
     /// remembers none.
     fn is_restored_again(&self, owners: &[(&Candidate, Owner)]) -> bool {
-        let Some(origin) = self.origin().as_ref().map(Origin::label) else { return false };
+        let Some(origin) = self.shared.state.origin().as_ref().map(Origin::label) else { return false };
         let is_earlier_restore = |(candidate, owner): &(&Candidate, Owner)| {
             *owner == Owner::Foreign
                 && candidate.id.cluster == self.cluster
@@ -404,7 +404,7 @@ impl Chooser {
             Label::Began(goal.revision),
             Label::Keys(self.options.sealer.fingerprint(), LogIndex(0)),
         ];
-        labels.extend(self.origin().as_ref().map(Origin::label).into_iter().chain(forced));
+        labels.extend(self.shared.state.origin().as_ref().map(Origin::label).into_iter().chain(forced));
 
         Choice {
             id,
@@ -413,10 +413,6 @@ impl Chooser {
             labels: Labels(labels.clone()),
             new_labels: labels,
         }
-    }
-
-    fn origin(&self) -> Option<Origin> {
-        self.shared.state.origin(self.cluster)
     }
 }
 
