@@ -269,6 +269,8 @@ pub enum Local {
     LogOutdated,
     /// The set of alarms changed.
     AlarmsChanged,
+    /// A request to disarm this alarm was applied, whether or not the alarm was active.
+    AlarmDisarmed(AlarmMember),
     /// A user has logged in, and this member must accept the token.
     LoggedIn {
         /// Name of the user.

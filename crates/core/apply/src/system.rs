@@ -3,7 +3,8 @@
 //! Source:     internals/peer-protocol.md.
 
 use membership::ClusterVersion;
-use proto::etcdserverpb::AlarmRequest;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::{AlarmMember, AlarmRequest};
 use proto::raftpb::Entry;
 use types::NodeId;
 
@@ -49,6 +50,11 @@ impl Machine {
         if !ops.is_empty() {
             applied.local.push(Local::AlarmsChanged);
         }
+        if alarm.action == i32::from(AlarmAction::Deactivate) {
+            let disarmed = AlarmMember { member_id: alarm.member_id, alarm: alarm.alarm };
+            applied.local.push(Local::AlarmDisarmed(disarmed));
+        }
+
         applied.ops.extend(ops);
         Response::Alarm(members)
     }

@@ -6,7 +6,7 @@ mod gate;
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use apply::Machine;
+use apply::{Local, Machine};
 use backend::Sizes;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest};
@@ -63,21 +63,34 @@ impl Quota {
 
     /// Whether `machine` has a NOSPACE alarm for this member.
     pub fn has_alarm(&self, machine: &Machine) -> bool {
-        let alarm = AlarmMember { member_id: self.local.0, alarm: AlarmType::Nospace.into() };
-        machine.alarms().contains(&alarm)
+        machine.alarms().contains(&self.alarm())
+    }
+
+    fn alarm(&self) -> AlarmMember {
+        AlarmMember { member_id: self.local.0, alarm: AlarmType::Nospace.into() }
     }
 
     /// Returns the size of the write that raised this member's alarm, or 1 if that size is unknown.
     /// An alarm from before startup counts as raised by a write of unknown size. The result is 0 if
-    /// no write was refused since this member last disarmed the alarm by itself.
+    /// no write was refused since the alarm was last disarmed.
     pub fn refused_bytes(&self) -> i64 {
         self.refused_bytes.load(Ordering::Relaxed)
     }
 
-    /// Sets [`Quota::refused_bytes`] to `to` if it still equals `from`. If another write was
-    /// refused since the caller read `from`, the size of that write is thus not overwritten.
-    pub(crate) fn replace_refused(&self, from: i64, to: i64) {
-        let _ = self.refused_bytes.compare_exchange(from, to, Ordering::Relaxed, Ordering::Relaxed);
+    /// Records that the alarm counts as raised by a write of unknown size, unless a size is known.
+    pub(crate) fn adopt_alarm(&self) {
+        self.refused_bytes.fetch_max(1, Ordering::Relaxed);
+    }
+
+    /// Forgets the refused write if an applied entry has disarmed this member's alarm.
+    ///
+    /// Call this while the replicated state is still locked. A write that then finds no alarm, and
+    /// raises a new alarm, thus records its size after this call.
+    #[inline]
+    pub(crate) fn applied(&self, locals: &[Local]) {
+        if locals.contains(&Local::AlarmDisarmed(self.alarm())) {
+            self.refused_bytes.store(0, Ordering::Relaxed);
+        }
     }
 
     /// Records that a write of `cost` bytes did not fit, and returns the request for the alarm.
@@ -92,8 +105,7 @@ impl Quota {
 
     /// Returns the request that raises or disarms this member's alarm.
     pub fn alarm_request(&self, action: AlarmAction) -> InternalRaftRequest {
-        let member_id = self.local.0;
-        let alarm = AlarmType::Nospace.into();
+        let AlarmMember { member_id, alarm } = self.alarm();
         let alarm = Some(AlarmRequest { action: action.into(), member_id, alarm });
         InternalRaftRequest { alarm, ..InternalRaftRequest::default() }
     }

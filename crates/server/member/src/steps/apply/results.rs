@@ -163,9 +163,10 @@ impl Apply {
             Local::ProposeNoSpaceAlarm => self.propose_alarm(host),
             Local::CompactionScheduled(at) => host.send(Message::Compact(ToCompact::Schedule(at))),
             Local::FirstEntryOfTerm => self.term_began(term),
-            // Lease deadlines and auth tokens were already updated in `normal_chunk`, while the
-            // replicated state was locked.
-            Local::LeaseGranted { .. }
+            // The cause of the alarm, lease deadlines and auth tokens were already updated in
+            // `normal_chunk`, while the replicated state was locked.
+            Local::AlarmDisarmed(_)
+            | Local::LeaseGranted { .. }
             | Local::LeaseRevoked(_)
             | Local::LeaseCheckpointed { .. }
             | Local::LoggedIn { .. } => {}

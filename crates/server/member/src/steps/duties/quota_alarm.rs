@@ -9,8 +9,7 @@
 //! - 1: the alarm counts as caused by the quota, but the size of the write is unknown, for example
 //!   because the alarm was raised before this member started.
 //!
-//! The value returns to 0 only when this module disarms the alarm, not when an operator does. Until
-//! then, an alarm that an operator raises counts as caused by the quota too.
+//! The value returns to 0 when the alarm is disarmed, whether by this module or by an operator.
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
@@ -18,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use proto::etcdserverpb::alarm_request::AlarmAction;
 
-use super::proposer::{Pending, Proposer};
+use super::proposer::{Pending, Proposer, take_result};
 use super::timer::Timer;
 use crate::shared::quota::Quota;
 use crate::steps::handles::DutiesHandles;
@@ -36,9 +35,11 @@ pub(super) struct QuotaAlarm {
     /// Times the checks for free space. It is `None` until the first call of `run`, which comes
     /// after the member has replayed its log, and so knows whether it had an alarm before startup.
     timer: Option<Timer>,
-    /// The pending proposal that disarms the alarm, and the size in bytes of the write that had
-    /// raised the alarm (1 if that size is unknown).
-    disarming: Option<(Pending, i64)>,
+    /// The pending proposal that disarms the alarm.
+    disarming: Option<Pending>,
+    /// Whether the alarm was active when `disarming` was proposed. A write may have been refused
+    /// without an alarm, if the proposal that should raise the alarm was lost.
+    was_raised: bool,
 }
 
 impl QuotaAlarm {
@@ -55,25 +56,16 @@ impl QuotaAlarm {
             // This is the first run. If the member already has an alarm, it cannot know what raised
             // the alarm. It assumes that the quota did, so that the alarm is disarmed if the
             // operator has restarted the member with a larger quota.
-            //
-            // So if there is an alarm, the recorded size of the refused write changes from 0 ("no
-            // write was refused") to 1 ("a write of unknown size was refused"). A real size that
-            // was recorded since startup is kept.
-            space.replace_refused(0, i64::from(space.has_alarm(&shared.state.read().machine)));
+            let published = shared.state.read();
+            if space.has_alarm(&published.machine) {
+                space.adopt_alarm();
+            }
             Timer::start(CHECK_INTERVAL, now)
         });
 
-        if let Some((pending, cost)) = &mut self.disarming
-            && let Some(result) = pending.result()
-        {
-            if result.is_ok() {
-                tracing::info!(size, quota, "alarm disarmed: the database has space again");
-                // Reset the size of the refused write to 0, which means "no write was refused". If
-                // a write of another size has been refused meanwhile, its size is kept.
-                space.replace_refused(*cost, 0);
-            }
-            // After a failure, the size stays recorded, so a later check proposes again.
-            self.disarming = None;
+        // After a failure, the refused write stays recorded, so a later check proposes again.
+        if take_result(&mut self.disarming) == Some(Ok(())) && self.was_raised {
+            tracing::info!(size, quota, "alarm disarmed: the database has space again");
         }
 
         warn_if_near(shared);
@@ -89,7 +81,8 @@ impl QuotaAlarm {
 
         if timer.fires(now) && self.disarming.is_none() && has_space(shared, cost) {
             let request = space.alarm_request(AlarmAction::Deactivate);
-            self.disarming = Some((proposer.propose(request), cost));
+            self.was_raised = space.has_alarm(&shared.state.read().machine);
+            self.disarming = Some(proposer.propose(request));
         }
         Some(timer.ends())
     }

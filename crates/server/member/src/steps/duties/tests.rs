@@ -1,4 +1,6 @@
-//! How often the duties of a lone member run, in virtual time.
+//! When the duties of a lone member run, in virtual time.
+
+use proto::etcdserverpb::alarm_request::AlarmAction;
 
 use super::*;
 use crate::steps::fixture::lone::{Lone, STEP};
@@ -29,4 +31,36 @@ fn forty_entries_wake_the_background_tasks_at_most_five_times() {
     lone.grant(41, 2);
     lone.pass(Duration::from_millis(2_500));
     assert_eq!(lone.leases(), 40);
+}
+
+fn has_alarm(lone: &Lone) -> bool {
+    let shared = &lone.steps.shared;
+    shared.quota.has_alarm(&shared.state.read().machine)
+}
+
+#[test]
+fn an_operators_alarm_stays_even_if_the_quota_has_raised_an_earlier_alarm() {
+    let mut lone = Lone::start();
+    let quota = &lone.steps.shared.quota;
+    lone.propose(quota.alarm_for_write(100));
+    lone.propose(quota.alarm_request(AlarmAction::Deactivate));
+    lone.propose(quota.alarm_request(AlarmAction::Activate));
+
+    lone.pass(Duration::from_secs(5));
+    assert!(has_alarm(&lone));
+}
+
+#[test]
+fn an_alarm_that_a_write_of_the_same_size_raises_again_is_disarmed_again() {
+    let mut lone = Lone::start();
+    let shared = Arc::clone(&lone.steps.shared);
+    lone.propose(shared.quota.alarm_for_write(100));
+    lone.pass_until(has_alarm);
+
+    // The second write is refused before the duty has seen the result of its proposal.
+    lone.pass_until(|lone| !has_alarm(lone));
+    lone.propose(shared.quota.alarm_for_write(100));
+    lone.pass_until(has_alarm);
+    lone.pass(Duration::from_secs(5));
+    assert!(!has_alarm(&lone));
 }
