@@ -129,8 +129,8 @@ pub fn add_stall(cluster: &mut MembersResponse) {
 }
 
 /// Adds a finding for each endpoint that does not respond, or that responds for another cluster. A
-/// silent endpoint is skipped if exactly one member advertises it and that member is not active. A
-/// foreign endpoint is skipped if that member is already marked as foreign.
+/// finding is skipped if it would only repeat the state of the one member that advertises the
+/// endpoint.
 pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[EndpointCheck]) {
     for (endpoint, outcome) in endpoints {
         let participation = owner_of(cluster, endpoint).map(|owner| owner.participation.as_str());
@@ -139,8 +139,8 @@ pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[Endpoin
             Ok(false) if participation != Some(Participation::Foreign.name()) => {
                 Problem::ForeignEndpoint(endpoint)
             }
-            // A member can be active on its peer port while its client port does not respond.
-            Err(error) if participation.is_none_or(|it| it == Participation::Active.name()) => {
+            // A member can respond on its peer port while its client port does not respond.
+            Err(error) if !participation.is_some_and(explains_silence) => {
                 let is_listed = cluster.members.iter().any(|member| advertises(member, endpoint));
                 let knows_urls =
                     cluster.members.iter().any(|member| !member.client_urls.is_empty());
@@ -156,6 +156,13 @@ pub fn add_endpoint_findings(cluster: &mut MembersResponse, endpoints: &[Endpoin
     }
 
     finding::conclude(cluster);
+}
+
+/// Whether a member in this state is expected to be silent on its client port. A member that follows
+/// its leader serves clients, even if it lags. Without a leader, a member that has just started does
+/// not serve clients yet.
+fn explains_silence(participation: &str) -> bool {
+    ![Participation::Active.name(), Participation::Lagging.name()].contains(&participation)
 }
 
 /// Returns the member that advertises `endpoint`, or `None` if no member or several members do.

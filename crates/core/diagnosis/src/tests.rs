@@ -174,3 +174,18 @@ fn fault_tolerance_is_never_overstated_for_any_set_of_cut_links() {
         }
     }
 }
+
+#[test]
+fn a_silent_endpoint_is_reported_unless_its_members_state_explains_the_silence() {
+    for (participation, is_reported) in [("active", true), ("lagging", true), ("down", false)] {
+        let mut scene = Scene::healthy(3, 100);
+        scene.verdict();
+        let url = "http://m3:2379".to_owned();
+        scene.cluster.members[2].client_urls = vec![url.clone()];
+        scene.cluster.members[2].participation = participation.to_owned();
+
+        crate::add_endpoint_findings(&mut scene.cluster, &[(url, Err("refused".to_owned()))]);
+        let has_finding = scene.cluster.findings.iter().any(|found| found.kind == "endpoint-down");
+        assert_eq!(has_finding, is_reported, "{participation}");
+    }
+}
