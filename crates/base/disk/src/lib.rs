@@ -137,6 +137,14 @@ pub fn sync_names_above(disk: &dyn Disk, dir: &Path, levels: usize) -> io::Resul
     Ok(())
 }
 
+/// Whether an error says nothing about what a path holds, like an I/O error or a missing permission.
+/// Other errors show that data is missing or invalid.
+#[must_use]
+pub fn is_failure(error: &io::Error) -> bool {
+    use io::ErrorKind::{InvalidData, NotADirectory, NotFound, UnexpectedEof};
+    !matches!(error.kind(), NotFound | NotADirectory | UnexpectedEof | InvalidData)
+}
+
 fn is_not_ours(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported | ReadOnlyFilesystem)

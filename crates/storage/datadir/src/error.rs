@@ -138,6 +138,16 @@ impl BackupError {
         let path = path.to_path_buf();
         move |source| Self::Io { operation, path, source }
     }
+
+    /// Whether the file system has failed while a directory, a log or a snapshot file was read.
+    /// The files may then be intact.
+    pub(crate) fn is_disk_failure(&self) -> bool {
+        match self {
+            Self::Io { source, .. } => disk::is_failure(source),
+            Self::Wal(error) => error.is_disk_failure(),
+            _ => false,
+        }
+    }
 }
 
 /// Formats bytes like Go, for example `[1 2 3]`.

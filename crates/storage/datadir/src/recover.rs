@@ -90,15 +90,15 @@ impl Found {
     /// detect a running member.
     ///
     /// # Errors
-    /// The database is missing or corrupt.
+    /// The database is missing or corrupt, or the file system fails.
     pub fn salvage(disk: &Arc<dyn Disk>, path: &Path) -> Result<Self, BackupError> {
-        // `commit_index` is at least the index of the database's last entry. A log that ends before
-        // it lacks committed entries, so the database is read alone. `ok()` gives every error the
-        // same result: a corrupt log, but also an I/O error, an empty log or a running member.
-        let whole = Self::read(disk, path, None).ok();
-        match whole.filter(|found| found.last_index >= found.commit_index) {
-            Some(found) => Ok(found),
-            None => Self::read(disk, &source_at(disk, path, None).snap.join("db"), None),
+        match Self::read(disk, path, None) {
+            // `commit_index` is at least the index of the database's last entry. A log that ends
+            // before that entry lacks committed entries.
+            Ok(found) if found.last_index >= found.commit_index => Ok(found),
+            // The log may be intact, and its writes must not be given up.
+            Err(error) if error.is_disk_failure() => Err(error),
+            Ok(_) | Err(_) => Self::read(disk, &source_at(disk, path, None).snap.join("db"), None),
         }
     }
 

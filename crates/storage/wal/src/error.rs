@@ -124,6 +124,16 @@ impl WalError {
         )
     }
 
+    /// Whether the file system has failed, so that the error says nothing about the log's content.
+    /// A file that is missing or too short is not such a failure.
+    #[must_use]
+    pub fn is_disk_failure(&self) -> bool {
+        match self {
+            Self::Io { source, .. } | Self::NoSpace { source, .. } => disk::is_failure(source),
+            _ => false,
+        }
+    }
+
     /// Converts an error of the file system to the matching variant.
     pub(crate) fn io(operation: &'static str, path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();

@@ -9,7 +9,7 @@ use simdisk::SimDisk;
 use types::{LogIndex, Term};
 
 use super::*;
-use crate::v2::tests::Running;
+use crate::v2::tests::{Running, failing_under};
 
 fn found(term: u64, last_index: u64, member: Option<&str>) -> Found {
     Found {
@@ -125,4 +125,19 @@ fn a_failed_recovery_leaves_no_data_directory() {
     assert!(!disk.exists(Path::new("/new")).unwrap());
     let refused = Recovery::begin(&disk, Path::new("/d")).err().unwrap().to_string();
     assert_eq!(refused, "data-dir \"/d\" not empty or could not be read");
+}
+
+#[test]
+fn a_salvage_gives_up_a_missing_log_but_not_a_log_that_it_fails_to_read() {
+    let mut member = Running::start();
+    member.flush();
+    member.v3_put();
+    let sim = member.stop();
+    let salvaged = |disk| Found::salvage(&disk, Path::new("/d")).map(|found| found.last_index);
+    assert_eq!(salvaged(sim.disk()).unwrap(), LogIndex(5));
+
+    assert!(salvaged(failing_under(&sim, "/d/member/wal")).is_err());
+
+    sim.disk().remove_dir_all(Path::new("/d/member/wal")).unwrap();
+    assert_eq!(salvaged(sim.disk()).unwrap(), LogIndex(4));
 }

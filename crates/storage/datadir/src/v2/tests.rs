@@ -1,5 +1,7 @@
 //! Backups of a member that is running on a simulated disk.
 
+use std::io;
+
 use backend::{BoltEngine, Engine as _};
 use bolt::SortedBatch;
 use disk::OpenMode;
@@ -9,7 +11,7 @@ use proto::etcdserverpb::{PutRequest, RequestHeader};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use proto::v2_request::V2Request;
 use runtime::boot;
-use simdisk::SimDisk;
+use simdisk::{Access, SimDisk};
 use types::{LogIndex, Term};
 
 use super::*;
@@ -121,6 +123,14 @@ impl Running {
         let buckets = buckets.map(|(name, rows)| (Bytes::from_static(name.as_bytes()), rows));
         self.engine.commit(&SortedBatch { buckets: buckets.into() }).unwrap();
     }
+}
+
+/// Returns a disk on which all reads and listings under `dir` fail.
+pub(crate) fn failing_under(sim: &SimDisk, dir: &'static str) -> Arc<dyn Disk> {
+    sim.intercepted(move |access, path| match access {
+        Access::Read | Access::List if path.starts_with(dir) => Err(io::ErrorKind::Other.into()),
+        _ => Ok(()),
+    })
 }
 
 fn to(dir: &str, with_v3: bool) -> Options {
