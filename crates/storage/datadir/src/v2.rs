@@ -155,9 +155,12 @@ fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, B
     let Paths { snap, wal } = &staged.finished;
     let failed = |reason| BackupError::Destination { path: snap.clone(), reason };
 
-    // A directory that cannot be listed, for whatever reason, counts as empty. If the reason is
-    // that a file is in its way, `create` fails below.
-    let names = staged.contents(snap).unwrap_or_default();
+    let names = match staged.contents(snap) {
+        Ok(names) => names,
+        Err(error) if disk::is_failure(&error) => return Err(failed(reason_of(&error))),
+        // A file is in the way. `create` reports that below, in the words of etcd's tool.
+        Err(_) => Vec::new(),
+    };
     if !names.is_empty() {
         let names: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
         let found = names.join(" ");

@@ -337,3 +337,13 @@ fn backup_log_lines_have_the_same_format_as_go_etcdctl() {
     let line = log_line(1_795_327_890_012_345_678, &Note::ConfChange);
     assert_eq!(line, "2026-11-22 06:11:30.012345 I | ignoring EntryConfChange raft entry");
 }
+
+#[test]
+fn a_backup_directory_that_cannot_be_listed_does_not_count_as_empty() {
+    let member = Running::start();
+    member.sim.disk().create_dir_all(Path::new("/b/member/snap/precious")).unwrap();
+
+    let disk = failing_under(&member.sim, "/b/member/snap");
+    let error = run_on(&disk, &to("/b", false), &mut |_| {}).unwrap_err();
+    assert_eq!(error.to_string(), "failed creating backup snapshot dir /b/member/snap: other error");
+}
