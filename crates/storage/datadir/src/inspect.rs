@@ -39,24 +39,29 @@ pub struct Inspection {
 /// Reads a data directory.
 ///
 /// # Errors
-/// Fails if there is no member in the directory, or if its database or log is corrupt. Before
-/// cluster version 3.6, it also fails if the `.snap` file that the log needs cannot be read.
+/// Fails if there is no member in the directory, if its database or log is corrupt, or if the file
+/// system fails. Before cluster version 3.6, the log's `.snap` file must be intact too.
 pub fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Inspection, BackupError> {
     let source = Source::new(Arc::new(OsDisk), data_dir, wal_dir);
     let db = source.snap.join("db");
     // A missing database gets the same error, `stat …`, as in the other commands.
     std::fs::metadata(&db).map_err(BackupError::io("stat", &db))?;
 
+    read(&source)
+}
+
+fn read(source: &Source) -> Result<Inspection, BackupError> {
     // All rows are read before the log, which can take so long that a running member overwrites
     // their pages.
-    let stored = database::read_one_commit(&OsDisk, &db, |reader| read_rows(&Rows(reader.view())))?;
+    let db = source.snap.join("db");
+    let stored = database::read_one_commit(&*source.disk, &db, |reader| read_rows(&Rows(reader.view())))?;
 
     // Only the databases of 3.6 and later have a storage version.
     let is_before_3_6 = stored.storage_version.is_none();
     let (membership, has_v2_data, entries) = match source.read(None) {
         Ok(past) if is_before_3_6 || past.has_v2_tree() => replay(past, &stored.membership)?,
-        Err(error) if is_before_3_6 => return Err(error),
-        // etcd 3.8 writes no `.snap` files, and its snapshots have no v2 tree. Unreadable `.snap`
+        Err(error) if is_before_3_6 || error.is_disk_failure() => return Err(error),
+        // etcd 3.8 writes no `.snap` files, and its snapshots have no v2 tree. Corrupt `.snap`
         // files end up here too. From 3.6 on, v2 data exists only if a write has raced with the
         // raise of the version, so none is assumed.
         Ok(_) | Err(_) => (stored.membership.clone(), false, source.entries_after_last_record()?),
@@ -120,3 +125,6 @@ fn membership_of(rows: &Rows) -> Result<Membership, BackupError> {
     };
     Ok(Membership::from_rows(ClusterId(0), found).map_err(malformed)?)
 }
+
+#[cfg(test)]
+mod tests;

@@ -105,6 +105,13 @@ impl Running {
         self.log(request.encode_to_vec().into());
     }
 
+    /// Commits rows to the database.
+    pub(crate) fn commit(&mut self, ops: impl IntoIterator<Item = Op>) {
+        let mut rows = backend::Overlay::new();
+        rows.extend(ops);
+        self.engine.commit(&rows.begin_flush().to_batch()).unwrap();
+    }
+
     /// Stops the member and returns its disk.
     pub(crate) fn stop(self) -> SimDisk {
         self.sim
