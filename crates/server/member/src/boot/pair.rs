@@ -139,17 +139,28 @@ impl Pair<'_> {
         }
     }
 
-    /// Reads the log inside the data directory. Returns `None` if that log is missing, corrupt, or
-    /// the one in use, and also after any I/O error. The member then starts without comparing the
-    /// two logs.
+    /// Reads the log inside the data directory. Returns `None` if that log is missing, cannot be
+    /// read, or is the log in use.
     fn read_log_inside(&self) -> Option<Replay> {
         let dir = log_inside(self.paths);
-        if dir == self.paths.wal || !Wal::exists(self.disk, &dir).ok()? {
-            return None;
-        }
+        let read = || -> Result<Option<Replay>, BootError> {
+            if dir == self.paths.wal || !Wal::exists(self.disk, &dir)? {
+                return Ok(None);
+            }
+            let snapshot = newest_snapshot(self.disk, &dir, self.snaps)?;
+            Ok(Some(Wal::read(self.disk, &dir, start_of(snapshot.as_ref()))?))
+        };
 
-        let snapshot = newest_snapshot(self.disk, &dir, self.snaps).ok()?;
-        Wal::read(self.disk, &dir, start_of(snapshot.as_ref())).ok()
+        // A leftover log must not stop a member whose own files are intact.
+        read().unwrap_or_else(|error| {
+            tracing::warn!(
+                other_log = %dir.display(),
+                error = types::with_causes(&error),
+                "failed to read a second log, so it is unknown whether the database belongs to it; \
+                move it away if it is left over from before --wal-dir was set"
+            );
+            None
+        })
     }
 
     /// Whether `other` is a different log and not a copy of the log in use. Two restores with the
