@@ -1,12 +1,15 @@
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use mvcc::HistoryError;
 use proptest::prelude::*;
+use proto::etcdserverpb::PutRequest;
+use proto::etch::ChangesRequest;
 use proto::stamp::Stamp;
-use types::Op;
+use types::{Op, RevKey};
 
-use crate::{Log, Pruner, Reader, Rows, Series, Visit, find_moment};
+use crate::{Log, Pruner, Reader, Rows, Selection, Series, Visit, find_moment};
 
 #[derive(Default)]
 struct Table(BTreeMap<Bytes, Bytes>);
@@ -145,4 +148,33 @@ fn the_revision_at_a_given_time_is_found_despite_clock_jumps() {
             "{seconds:?} {asked}"
         );
     }
+}
+
+/// A database in which every row is cut short.
+struct Malformed;
+
+impl mvcc::History for Malformed {
+    fn value(&self, _: RevKey) -> Result<Option<Bytes>, HistoryError> {
+        Ok(Some(Bytes::from_static(b"\x0a\x05k")))
+    }
+
+    fn scan(
+        &self,
+        _: RevKey,
+        _: &mut dyn FnMut(RevKey, bool, &Bytes) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_change_with_a_malformed_row_is_an_error_and_not_left_out() {
+    let mut store = mvcc::Store::default();
+    let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+    drop(store.put(&put, &|_| true, &mvcc::NoHistory).unwrap().unwrap());
+
+    let request = ChangesRequest { key: "k".into(), ..ChangesRequest::default() };
+    let mut selection = Selection::new(&request, store.current_revision());
+    while selection.step(&store, &|_| true) {}
+    assert!(selection.finish(&Malformed, &Table::default()).is_err());
 }

@@ -11,6 +11,8 @@ use frontend::{ConsoleOptions, Router, Scope};
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
+use proto::stamp::Author;
+use proto::v2_request::V2Request;
 use serde_json::{Value, json};
 
 use crate::member::{CLIENT, Member, Setup};
@@ -309,4 +311,26 @@ async fn the_root_path_redirects_only_browsers_to_the_console() {
     member.router = Router::new(handle, grpc, context);
     let browser = Client { headers: &[LOCAL, ("accept", "text/html")], ..Client::local(&member) };
     assert_eq!(browser.send("GET", "/", "").await.0, 404, "without a console");
+}
+
+#[tokio::test]
+async fn a_malformed_v2_user_is_not_reported_as_missing() {
+    let member = start(None).await;
+    let write = V2Request {
+        method: "PUT".to_owned(),
+        path: "/2/users/broken".to_owned(),
+        val: "{".to_owned(),
+        ..V2Request::default()
+    };
+    member.node.handle().propose_v2(write, &Author::default()).await.unwrap().unwrap();
+
+    let ask = async |user| {
+        let request = json!({"v2": true, "user": user, "key": V2_KEY});
+        let (status, response) = Client::local(&member).call("etch/permitted", request).await;
+        assert_ne!(status, 200);
+        response.to_string().contains("user name not found")
+    };
+    assert!(ask("absent").await);
+    assert!(!ask("broken").await);
+    member.node.stop().await;
 }
