@@ -89,8 +89,8 @@ impl Cluster {
     }
 
     /// Whether the membership is being rebuilt by replaying the log after a restart. That is
-    /// necessary if the member rows of the database may be wrong, as some releases of etcd 3.5
-    /// leave them.
+    /// necessary if the member rows of the database may be wrong, because some releases of etcd 3.5
+    /// leave wrong rows.
     pub(crate) fn is_rebuilding(&self) -> bool {
         self.replay.as_ref().is_some_and(|replay| replay.distrusted_rows.is_some())
     }
@@ -240,8 +240,9 @@ impl Cluster {
         let version = known_version.or(members.version);
 
         // The ID of a removed member must never be used again, so the removals in the database are
-        // kept. But no ID may be both present and removed. If the replay ends with a member that
-        // the database lists as removed, the member stays and the removal is dropped.
+        // kept. But an ID must not belong to both a current and a removed member. If the replay
+        // ends with a member that the database lists as removed, the member stays and the removal
+        // is dropped.
         let removed_before = std::mem::take(&mut self.members.removed);
         self.members = Membership { version, ..members };
         let present = &self.members.members;
@@ -312,8 +313,8 @@ fn change_locals(change: &Change, members: &Membership, local: NodeId) -> Vec<Lo
     }
 }
 
-/// Returns the writes that make the buckets `members` and `members_removed` match `members`.
-/// `before` has the rows that are in the database.
+/// Returns the writes that make the buckets `members` and `members_removed` match the given
+/// membership. `before` has the rows that are in the database.
 fn rewritten_rows(members: &Membership, before: &MemberRows) -> Vec<Op> {
     let mut stale: BTreeMap<_, _> = before.iter().collect();
     let mut ops = Vec::new();
@@ -328,7 +329,7 @@ fn rewritten_rows(members: &Membership, before: &MemberRows) -> Vec<Op> {
         }
     }
 
-    // The remaining rows belong to no present or removed member.
+    // The remaining rows belong to neither a current nor a removed member.
     ops.extend(stale.into_keys().map(|(bucket, key)| Op::delete(*bucket, key.clone())));
     ops
 }

@@ -101,7 +101,8 @@ pub struct SnapshotBase {
     pub index: LogIndex,
     /// Term of the snapshot.
     pub term: Term,
-    /// The v2 tree in the snapshot; `None` if there is no snapshot, or if etcd 3.8 wrote it.
+    /// The v2 tree in the snapshot; `None` if there is no snapshot, or if etcd 3.8 wrote the
+    /// snapshot.
     pub v2: Option<v2store::Store>,
     /// The raft configuration of the snapshot. It comes from the snapshot's record in the WAL, or
     /// from the `.snap` file if the record has no configuration. It is empty when there is no
@@ -150,7 +151,8 @@ pub struct Applied {
     pub term: Term,
     /// ID of the request that waits for the result; 0 if none does.
     pub request_id: RequestId,
-    /// The kind of request that the entry contained; `None` for replayed and empty entries.
+    /// The kind of request that the entry contained; `None` for replayed entries, empty entries and
+    /// configuration changes.
     pub kind: Option<RequestKind>,
     /// The reply for the request that waits for the result; `None` for replayed and empty entries.
     pub reply: Option<Reply>,
@@ -238,8 +240,8 @@ pub enum Local {
     /// The entry exceeded the quota of this member, so the member must propose a NOSPACE alarm for
     /// itself.
     ProposeNoSpaceAlarm,
-    /// A compaction up to this revision was accepted. The compacted rows may be deleted after the
-    /// rows of this entry are durable in the database.
+    /// A compaction up to this revision was accepted. The compacted rows must not be deleted until
+    /// the rows of this entry are durable in the database.
     CompactionScheduled(Revision),
     /// A lease was granted. If this member is the leader, it starts counting down the lease's TTL.
     LeaseGranted {

@@ -32,16 +32,16 @@ pub struct Continued {
 }
 
 impl Machine {
-    /// Whether a normal entry can be applied now. It cannot if it may put a key whose tombstone an
-    /// unfinished large delete has yet to write; see [`Machine::blocking_keys`].
+    /// Whether a normal entry can be applied now. It cannot if it might put a key whose tombstone
+    /// an unfinished large delete has yet to write; see [`Machine::blocking_keys`].
     #[inline]
     #[must_use]
     pub fn can_apply(&self, entry: &Entry) -> bool {
         self.kv.unfinished_delete().is_none() || self.blocking_keys(entry).is_empty()
     }
 
-    /// Returns the keys that a normal entry may put, and whose tombstones an unfinished delete has
-    /// yet to write. These tombstones must be written before the entry is applied: call
+    /// Returns the keys that a normal entry might put, and whose tombstones an unfinished delete
+    /// has yet to write. These tombstones must be written before the entry is applied: call
     /// [`Machine::delete_step`] with each key until it returns `None`.
     #[must_use]
     pub fn blocking_keys(&self, entry: &Entry) -> Vec<Bytes> {
@@ -83,8 +83,8 @@ impl Machine {
         Some(Continued { applied, position: usize::try_from(first.sub).unwrap_or(usize::MAX) })
     }
 
-    /// Records that the entry just applied has deleted many keys, and has left their tombstones to
-    /// later calls of [`Machine::delete_step`].
+    /// Records that the most recently applied entry has deleted many keys, and has left their
+    /// tombstones to later calls of [`Machine::delete_step`].
     #[cold]
     pub(crate) fn delete_began(&mut self, applied: &mut Applied) {
         let revision = self.kv.current_revision();

@@ -284,8 +284,7 @@ impl Machine {
         self.consistent.index
     }
 
-    /// Returns the term of the last entry whose changes are in the state. Response headers contain
-    /// this term.
+    /// Returns the term of the last entry whose changes are in the state.
     #[must_use]
     pub fn applied_term(&self) -> Term {
         self.consistent.term
@@ -399,8 +398,9 @@ impl Machine {
         applied.revision = self.kv.current_revision();
     }
 
-    /// Returns whether the next entry must be applied to the v2 tree. It must not be if the entry
-    /// is replayed after a restart, and the tree read from the database already has its changes.
+    /// Returns whether the next entry must be applied to the v2 tree. The result is false if the
+    /// entry is replayed after a restart, and the tree that was read from the database already has
+    /// its changes.
     pub(crate) fn wants_v2(&self) -> bool {
         self.v2_applied.index <= self.applied.index
     }

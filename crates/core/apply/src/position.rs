@@ -80,8 +80,8 @@ impl V2Position {
     }
 }
 
-/// Returns the rows that record the last log entry in the database, which every commit must
-/// include: `consistent_index` and `term`, which Go etcd reads too, and the [`V2Position`].
+/// Returns the rows that record the last log entry in the database: `consistent_index` and `term`,
+/// which Go etcd reads too, and the [`V2Position`]. Every commit must include these rows.
 pub(crate) fn meta_ops(index: LogIndex, term: Term, v2: V2Position) -> Vec<Op> {
     vec![
         v2.to_op(),

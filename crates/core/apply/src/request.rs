@@ -56,8 +56,10 @@ pub fn is_known_entry(entry: &Entry) -> bool {
     }
 }
 
-/// Whether an entry may change the keys, leases or users of clients. Reads, logins and compactions
-/// do not count, nor do the entries that members append at each start and after each election.
+/// Whether an entry might change the keys, leases or users of clients. The result is false for
+/// reads, logins, compactions, lease checkpoints, v2 SYNC requests, and changes of the members or
+/// versions. It is also false for the entries that members append at each start and after each
+/// election.
 #[must_use]
 pub fn may_hold_write(entry: &Entry) -> bool {
     if entry.entry_type != EntryType::Normal || entry.data.is_empty() {

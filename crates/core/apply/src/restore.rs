@@ -73,9 +73,10 @@ impl Machine {
 
         let (kv, mut leases) = restore_kv(source, &settings, &mut restored)?;
 
-        // Only etch stores the v2 tree in database rows. If Go etcd has run on this database since,
-        // those rows are outdated. They are checked before the members are read: up-to-date v2 rows
-        // prove that etch wrote the database last, so the member rows can be trusted too.
+        // Only etch stores the v2 tree in database rows. If Go etcd has run on this database after
+        // etch wrote those rows, they are outdated. They are checked before the members are read:
+        // up-to-date v2 rows prove that etch wrote the database last, so the member rows can be
+        // trusted too.
         let replay_from = Position { index: base.index, term: base.term };
         let stored = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
         let trust = Trust { consistent, v2: stored.is_some() };
@@ -181,8 +182,8 @@ pub(crate) fn restore_auth(
     Ok(store)
 }
 
-/// Returns the indexes at which the log skips terms, as a database has recorded them up to its
-/// last entry. The list is empty if the record is missing or outdated.
+/// Returns a database's record of the indexes at which the log skips terms, up to the last entry in
+/// the database. The list is empty if the record is missing or outdated.
 ///
 /// # Errors
 /// The database cannot be read.
@@ -241,7 +242,7 @@ pub fn read_run(source: &dyn Source, bytes_max: usize) -> Result<Run, FatalError
 /// Like [`read_run`], but reads only the consecutive rows that `scan` passes to its callback.
 ///
 /// # Errors
-/// Those of `scan`, or a row is malformed or out of order.
+/// `scan` fails, or a row is malformed or out of order.
 pub fn collect_run(
     bytes_max: usize,
     scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])) -> Result<(), HistoryError>,
@@ -290,8 +291,9 @@ fn restore_leases(source: &dyn Source, settings: &Settings) -> Result<lease::Tab
         // with the election timeout.
         //
         // A negative remaining TTL is a checkpoint that etch wrote into the log in a form that Go
-        // ignores (decision 0010). Go may still store the number in this row, and may have renewed
-        // the lease since without clearing it. So a negative value counts as no checkpoint.
+        // ignores (decision 0010). Go may still store the number in this row, and may later have
+        // renewed the lease without clearing the number. So a negative value counts as no
+        // checkpoint.
         leases.restore(LeaseId(lease.id), lease.ttl.max(ttl_min), lease.remaining_ttl.max(0));
         Ok(())
     })?;
@@ -328,8 +330,8 @@ fn restore_cluster(
     }
 
     // etcd 3.5.0 to 3.5.19 can leave wrong member rows, so the rows are trusted only if another
-    // release wrote the database last. Up-to-date v2 rows prove that it was etch. A row with the
-    // storage version proves that it was etcd 3.6 or later.
+    // release wrote the database last. Up-to-date v2 rows prove that the last writer was etch. A
+    // row with the storage version proves that the last writer was etcd 3.6 or later.
     let is_from_etch = trust.v2;
     let is_from_3_6_or_later =
         || source.get(Bucket::Meta, STORAGE_VERSION).map(|row| row.is_some());
@@ -370,7 +372,7 @@ fn members_at(base: &SnapshotBase, settings: &Settings) -> Result<Option<Members
             none.max_learners = settings.max_learners;
             Ok(Some(none))
         }
-        // The snapshot has no v2 tree, as when etcd 3.8 wrote it.
+        // The snapshot has no v2 tree, for example because etcd 3.8 wrote the snapshot.
         None => Ok(None),
     }
 }

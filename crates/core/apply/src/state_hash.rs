@@ -3,7 +3,7 @@
 //! Owns:       nothing.
 //! Uses:       the rows and digests that the parts of the state provide.
 //! Never:      includes anything that may differ between members: physical compaction, counters,
-//!             event history, lease checkpoints that are not stored, sizes.
+//!             event history, lease checkpoints (not all of which are stored), sizes.
 //! Invariants: the hash is equal on members that applied the same entries, no matter when they
 //!             restarted.
 

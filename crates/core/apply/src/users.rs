@@ -53,9 +53,10 @@ impl Passwords {
     /// leader. A password revision is the auth revision at which a user's password was set; JWTs
     /// from before that revision are rejected.
     ///
-    /// Go etcd records no password revisions, so after installing its snapshot, this member would
-    /// accept JWTs for old passwords. The revisions are therefore estimated by comparing each hash
-    /// in the snapshot (`self`) with the hash in `before`, the state that the snapshot replaces.
+    /// Go etcd records no password revisions, so after installing a snapshot from Go etcd, this
+    /// member would accept JWTs for old passwords. The revisions are therefore estimated by
+    /// comparing each hash in the snapshot (`self`) with the hash in `before`, the state that the
+    /// snapshot replaces.
     #[must_use]
     pub fn missing_rows(&self, before: &Self) -> Vec<Op> {
         let rows = self.users.iter().filter_map(|(name, (hash, stored))| {
@@ -65,7 +66,7 @@ impl Passwords {
                 // The password has changed, but the snapshot does not record when, so the
                 // snapshot's auth revision is assumed. This also rejects JWTs for the new password
                 // that predate that revision. Little is lost, because etcd refuses a JWT with an
-                // old auth revision at its next request for a key anyway.
+                // old auth revision anyway, as soon as the client uses the JWT to access a key.
                 Some(_) if *stored <= before.auth_revision => self.auth_revision,
                 // The user is new, or the snapshot has recorded when the password changed. In both
                 // cases the password was set after `before.auth_revision`, so the next revision is

@@ -131,8 +131,8 @@ pub(crate) fn add_results(
 /// can publish a member or set the cluster version.
 ///
 /// The caller also requires that the request's whole path is one of the reserved paths. Go etcd is
-/// less strict: it takes any client's key that merely contains `/0/members/<id>/attributes` for a
-/// member's attributes, and can then crash.
+/// less strict: if a client's key merely contains `/0/members/<id>/attributes`, Go etcd treats the
+/// value as a member's attributes, and can then crash.
 fn is_plain_put(request: &V2Request) -> bool {
     request.method == "PUT"
         && request.prev_exist.is_none()
@@ -194,8 +194,8 @@ pub(crate) fn restore_stored_tree(
 }
 
 /// Returns the log entry at which the rows of the v2 tree were last written. Returns `None` if the
-/// rows cannot be trusted: that entry is unknown or is not `consistent`, the last entry in the
-/// database, or the rows belong to another cluster.
+/// rows cannot be trusted: that entry is unknown, it differs from the last entry in the database
+/// (the argument `consistent`), or the rows belong to another cluster.
 fn trusted_position(
     source: &dyn Source,
     cluster_id: ClusterId,
@@ -224,9 +224,9 @@ fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, Fata
 /// counters and ring buffer position, and the newest events, which are kept in memory.
 type StoredHistory = (EventLog, SavedHistory, Vec<Arc<Event>>);
 
-/// Reads the v2 event history from the database. Returns `None` if it does not end at `index`, the
-/// current index of the v2 tree, if a row that is needed is missing or malformed, or if the server
-/// that wrote the database kept no history.
+/// Reads the v2 event history from the database. Returns `None` if the history does not end at
+/// `index` (the current index of the v2 tree), if a row that is needed is missing or malformed, or
+/// if the server that wrote the database kept no history.
 fn restore_history(
     source: &dyn Source,
     settings: &Settings,

@@ -13,14 +13,15 @@ pub struct Identity<'a> {
     /// Name of the user.
     pub name: &'a str,
     /// The value of [`Store::revision()`] when the user's credentials were verified. If users or
-    /// roles have changed since, requests for keys fail with `AuthOldRevision`.
+    /// roles have changed after that, requests for keys fail with `AuthOldRevision`.
     pub revision: u64,
 }
 
 /// Checks the requests of one user. While auth is off, it permits everything.
 ///
-/// A check fails with `UserEmpty` if nobody has logged in, with `AuthOldRevision` if it concerns
-/// keys and the identity is older than the last change of users or roles, and otherwise with
+/// A check fails with `UserEmpty` if the client has not logged in, with `AuthOldRevision` if it
+/// concerns keys and the identity is older than the last change of users or roles, with
+/// `UserNotFound` if it requires a role and the user does not exist, and otherwise with
 /// `PermissionDenied`.
 pub struct Authorizer<'a> {
     store: &'a Store,

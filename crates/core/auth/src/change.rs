@@ -157,8 +157,8 @@ impl Store {
         let role = self.roles.remove(name.as_bytes()).ok_or(EtcdError::RoleNotFound)?;
         let mut rows = vec![Op::delete(Bucket::AuthRoles, role.name.clone())];
 
-        // Users refer to roles by name. If they kept the name, they would get any later role that
-        // is added under that name.
+        // Users refer to roles by name. A user who still listed the deleted role would get any
+        // later role that is added under the same name.
         for mut user in self.holders(name.as_bytes()) {
             user.roles.retain(|held| held != name);
             rows.push(self.put_user(user));
@@ -180,7 +180,7 @@ impl Store {
         let mut role = self.role(&request.name)?.clone();
         let granted = &mut role.key_permission;
 
-        // Granting a range that the role already has only changes the permission's type. But Go
+        // If the role already has the range, the grant changes only the permission's type. But Go
         // etcd compares the range only with the role's first permission that has the same start
         // key. If a role has [a, b) followed by [a, c), granting [a, c) again adds a duplicate. All
         // members must store the same permissions, so etch does the same.

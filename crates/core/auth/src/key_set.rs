@@ -9,7 +9,7 @@ pub struct KeySet(RangeSet);
 
 impl KeySet {
     /// Returns the keys that these permissions cover. Old releases of etcd stored permissions with
-    /// an empty key or an empty range; these cover nothing.
+    /// an empty key or an empty range; such permissions cover nothing.
     pub fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
         let range = |permission: &Permission| {
             KeyRange::from_request(permission.key.clone(), permission.range_end.clone())
@@ -22,8 +22,8 @@ impl KeySet {
         self.0.intervals()
     }
 
-    /// Whether the set contains `key` and every other key up to `range_end`. As in an etcd request,
-    /// the end is exclusive, and an empty `range_end` stands for `key` alone.
+    /// Whether the set contains all keys from `key` up to `range_end`. As in an etcd request, the
+    /// end is exclusive, and an empty `range_end` stands for `key` alone.
     #[must_use]
     pub fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
         // An end of one zero byte stands for a range without an upper bound.
@@ -51,7 +51,7 @@ mod tests {
             let contains = |(start, end): &(Bytes, Bytes), key: &[u8]| {
                 KeyRange::from_request(start.clone(), end.clone()).contains(key)
             };
-            // These keys are one byte longer than the bounds, so every gap contains one of them.
+            // These keys are one byte longer than the bounds, so every gap contains such a key.
             let keys = (0..64_u8).map(|number| [number / 16, number / 4 % 4, number % 4]);
             let expected = keys
                 .flat_map(|key| (1..=3).map(move |length| key[..length].to_vec()))

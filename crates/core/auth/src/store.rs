@@ -20,7 +20,8 @@ pub const BUCKETS: [Bucket; 3] = [Bucket::Auth, Bucket::AuthRoles, Bucket::AuthU
 const ENABLED_KEY: &[u8] = b"authEnabled";
 const REVISION_KEY: &[u8] = b"authRevision";
 
-/// Users, roles, and whether auth is enabled. Clones share their users and roles.
+/// Users, roles, and whether auth is enabled. Clones share the memory of their users and roles, but
+/// a change of one clone does not affect the others.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Store {
     pub(crate) is_enabled: bool,

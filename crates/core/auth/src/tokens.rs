@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Maximum number of tokens. With the default lifetime of 300 s, about 3,300 logins per second
-/// reach it. Further logins then displace valid tokens, whose clients must log in again.
+/// Maximum number of tokens. With the default lifetime of 300 s, the maximum is reached at roughly
+/// 3,300 logins per second. Further logins then displace valid tokens, whose clients must log in
+/// again.
 const TOKENS_MAX: usize = 1_000_000;
 /// Number of tokens that each login checks for expiry.
 const CHECKS_PER_LOGIN: usize = 4;
@@ -35,7 +36,7 @@ impl Tokens {
     /// Adds the token of a login.
     pub fn add(&mut self, now_ms: u64, secret: &str, user: &str) {
         // No timer removes expired tokens. Instead each login checks a few tokens in rotation, and
-        // since it checks more tokens than it adds, expired tokens cannot pile up.
+        // because a login checks more tokens than it adds, expired tokens cannot pile up.
         for _ in 0..CHECKS_PER_LOGIN {
             let Some(next) = self.to_check.pop_front() else { break };
             // A token is missing from `logins` if `remove_user` has removed it, because that method

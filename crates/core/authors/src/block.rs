@@ -1,6 +1,6 @@
 //! One database row, with the stamps of up to 128 consecutive numbers (revisions or v2 indexes).
-//! Each author is stored once, and each time is a delta from the previous one, so a stamp usually
-//! takes three bytes.
+//! Each author is stored once, and a time is stored as its difference from the previous time, so a
+//! stamp usually takes three bytes.
 //!
 //! A *stamp* is the time and author of a change. An author's *slot* is its index among the authors
 //! of the row.

@@ -35,7 +35,7 @@ const SHORT_STEPS_MAX: usize = 64;
 ///
 /// The key index is ordered by key and not by revision, but it can skip keys that have not changed
 /// since a given revision. So the selection makes several passes over the keys until it has enough
-/// changes: first for about the newest 8 revisions, then for about 64 before those, and so on.
+/// changes: first for roughly the newest 8 revisions, then for roughly 64 before those, and so on.
 pub struct Selection {
     range: KeyRange,
     /// The last key that the current pass has examined; the next step continues after this key.
@@ -172,7 +172,7 @@ impl Selection {
         for Reverse((at, key, is_delete)) in self.newest.into_sorted_vec() {
             // A delete has no value to read. Its empty row parses as a pair with default fields.
             let row = if is_delete { Some(Bytes::new()) } else { values.value(at)? };
-            // A compaction may have removed the change since it was selected.
+            // A compaction may have removed the change after the change was selected.
             let Some(row) = row else { continue };
             let corrupt = |_| HistoryError(format!("malformed row at revision {}", at.main.0));
             let pair = KvView::parse(&row).map_err(corrupt)?;

@@ -10,8 +10,8 @@ use types::{Bucket, Op};
 use crate::block::{Block, NUMBERS, Series, first_of};
 use crate::reader::Rows;
 
-/// Maximum number of rows about expired v2 events that [`Log::push_v2`] deletes each time it starts
-/// a new row.
+/// Maximum number of rows with stamps of expired v2 events that [`Log::push_v2`] deletes each time
+/// it starts a new row.
 const SWEPT_ROWS_MAX: usize = 8;
 
 /// Records the time and author (the *stamp*) of new changes. One database row covers 128 revisions
@@ -29,7 +29,8 @@ pub struct Log {
 impl Log {
     /// Loads the rows that cover the database's current `revision` and `v2_index`, so that further
     /// stamps can be appended to them. A `v2_index` of `None` means that the v2 tree is being
-    /// rebuilt and its indexes may change. Deletions of all v2 rows are then added to `ops`.
+    /// rebuilt and its indexes may change. Deletions of all rows with v2 stamps are then added to
+    /// `ops`.
     ///
     /// # Errors
     /// The rows cannot be read.
@@ -45,10 +46,11 @@ impl Log {
         };
         let mut log = Self { v3: open(Series::V3, revision)?, ..Self::default() };
 
-        // If the v2 tree is being rebuilt, this scan deletes every v2 row. Otherwise it only finds
-        // the oldest v2 row, at which `push_v2` will start to delete expired rows.
+        // If the v2 tree is being rebuilt, this scan deletes every row with v2 stamps. Otherwise it
+        // only finds the oldest such row, at which `push_v2` will start to delete expired rows.
         rows.scan(&Series::V2.row_key(0), &mut |key, _| {
-            // The v3 rows follow the v2 rows in the same bucket, so another key ends the scan.
+            // The rows with v3 stamps follow those with v2 stamps in the same bucket, so the first
+            // key outside the v2 series ends the scan.
             let Some(first) = Series::V2.first_in(key) else { return ControlFlow::Break(()) };
             if v2_index.is_some() {
                 log.v2_oldest = Some(first);

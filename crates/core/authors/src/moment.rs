@@ -1,4 +1,4 @@
-//! Finds the revision that was current at a time, from the stored timestamps.
+//! Finds the revision that was current at a given time, from the stored timestamps.
 
 use std::ops::{ControlFlow, RangeInclusive};
 

@@ -29,7 +29,7 @@ pub struct PageSize {
 pub struct Page {
     /// The entries.
     pub entries: Vec<Entry>,
-    /// The key at which the next page begins, if there may be one.
+    /// The key at which the next page begins, or `None` if no further entries follow.
     pub next: Option<Vec<u8>>,
     /// Number of keys that were compared with the pattern.
     pub searched: u64,
@@ -106,9 +106,9 @@ impl<S: Source> View<'_, S> {
                     return Page { next: Some(fields.key.to_vec()), ..page };
                 }
 
-                // A key with another separator after `prefix` is listed as a subfolder: under the
-                // prefix `/app/`, the key `/app/db/host` becomes `/app/db/`. The listing continues
-                // after the subfolder, so even a large subfolder costs at most one scan.
+                // A key that contains the separator after `prefix` is listed as a subfolder: under
+                // the prefix `/app/`, the key `/app/db/host` becomes `/app/db/`. The listing
+                // continues after the subfolder, so even a large subfolder costs at most one scan.
                 let end = fields.key[prefix.len()..].iter().position(|byte| *byte == separator);
                 let entry = match end.map(|at| fields.key[..=prefix.len() + at].to_vec()) {
                     None => Entry::Row { row, found: None },
@@ -143,8 +143,8 @@ impl<S: Source> View<'_, S> {
 
             // Time ran out before all keys of this folder were visited. This includes a folder that
             // was not visited at all, because `children` creates every folder as partial. The v3
-            // store can count keys without visiting them, so there only the size in bytes stays
-            // incomplete.
+            // store can count keys without visiting them, so for that store, only the size in bytes
+            // stays incomplete.
             if *is_partial {
                 totals.keys = self.count(&span).unwrap_or(totals.keys);
             }

@@ -7,7 +7,7 @@ use crate::span::Span;
 /// is limited because the call holds the store's lock, which blocks writes.
 pub(crate) const STEP_KEYS: usize = 1024;
 
-/// A store without the keys that its user may not read.
+/// A store without the keys that its user is not allowed to read.
 #[derive(Debug)]
 pub struct View<'a, S> {
     /// The whole store.

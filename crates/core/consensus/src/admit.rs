@@ -111,7 +111,7 @@ fn acknowledges_known(local: &Local, message: &Message) -> bool {
 
 /// Returns whether a heartbeat proves that this member has lost entries. A leader never sends a
 /// member a commit index above what that member has acknowledged. So a commit index beyond the end
-/// of this member's log means that entries which it once acknowledged are gone.
+/// of this member's log means that this member no longer has entries that it had acknowledged.
 pub(crate) fn shows_gap(local: &Local, message: &Message) -> bool {
     Term(message.term) >= local.term && LogIndex(message.commit) > local.last_index
 }
@@ -130,8 +130,8 @@ pub(crate) fn metadata_is_sane(metadata: &SnapshotMetadata) -> bool {
         && conf_state_is_sane(&metadata.conf_state)
 }
 
-/// Returns whether raft can run this configuration: no ID occurs twice or is both voter and
-/// learner, and the configuration is not joint (etcd never uses joint consensus).
+/// Returns whether raft can run this configuration: it has a voter, no ID occurs twice or is both
+/// voter and learner, and the configuration is not joint (etcd never uses joint consensus).
 pub(crate) fn conf_state_is_sane(conf_state: &ConfState) -> bool {
     let simple = conf_state.voters_outgoing.is_empty()
         && conf_state.learners_next.is_empty()

@@ -31,7 +31,7 @@ const GAP_ENTRIES_MAX: u64 = 100_000;
 pub struct ForcedCluster {
     /// The entries that count as committed, and stay in the log. All later entries are dropped.
     pub kept: Vec<Entry>,
-    /// Entries to append after `kept`; they remove every other member from the cluster.
+    /// Entries to append after `kept`; they remove all other members from the cluster.
     pub appended: Vec<Entry>,
     /// The hard state to write together with `appended`; it marks all entries as committed. If the
     /// log ends too far before the commit index, the hard state is unchanged and `appended` is
@@ -48,11 +48,11 @@ pub struct ForcedCluster {
 /// `etcdctl backup` of etcd 3.4 renumbers the entries in the log but not the applied index in the
 /// database. Such a gap is filled with empty entries, unless it exceeds 100,000 entries.
 ///
-/// The commit index is written late, so a killed member may have confirmed writes to clients whose
-/// entries lie after the recorded commit index. Therefore normal entries after that index count as
-/// committed too. (After a clean stop, the caller has already removed the unconfirmed entries.) The
-/// first configuration change after the commit index is dropped with all later entries: if the
-/// change had been committed, its commit would have been recorded immediately.
+/// The commit index is written late, so entries after the recorded commit index may hold writes
+/// that a killed member has already confirmed to clients. Therefore normal entries after that index
+/// count as committed too. (After a clean stop, the caller has already removed the unconfirmed
+/// entries.) The first configuration change after the commit index is dropped with all later
+/// entries: if the change had been committed, its commit would have been recorded immediately.
 #[must_use]
 pub fn force_new_cluster(
     id: NodeId,
@@ -103,7 +103,7 @@ fn survivor(id: NodeId) -> Member {
     Member { id, peer_urls: vec![FORCED_PEER_URL.to_owned()], ..Member::default() }
 }
 
-/// The last index and term of a log, and the entries to append to the log.
+/// The last index of a log, the entries to append to the log, and the term of those entries.
 struct Log {
     last: LogIndex,
     term: Term,
@@ -237,7 +237,7 @@ mod tests {
         let normal = |index| Entry { index, term: 2, ..Entry::default() };
         let change = Entry { index: 5, term: 2, ..entries[0].clone() };
         entries.extend([normal(3), normal(4), change, normal(6)]);
-        // The member has seen a later term since.
+        // The member has seen a later term than that of its last entry.
         let (state, none) = (HardState { term: 3, vote: 1, commit: 2 }, ConfState::default());
         let forced = force_new_cluster(NodeId(1), state, LogIndex(0), entries, &none, LogIndex(0));
         assert_eq!((forced.kept.len(), forced.hard_state.commit), (4, 5));

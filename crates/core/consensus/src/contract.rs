@@ -29,11 +29,12 @@ pub struct Options {
     pub seed: u64,
 }
 
-/// Limits for the log, in bytes. Each field links to the constant that holds its default and says
-/// what happens when the limit is reached.
+/// Limits for the log, in bytes. Each field links to the constant that holds its default. The
+/// constant's documentation says what happens when the limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ByteLimits {
-    /// [`limits::RAFT_LOG_MAX_BYTES`]. A compaction leaves at most half of it.
+    /// [`limits::RAFT_LOG_MAX_BYTES`]. A compaction cuts the log to at most half of this limit, but
+    /// never drops unapplied entries.
     pub log_bytes: u64,
     /// [`limits::RAFT_LOG_TAIL_BYTES`].
     pub tail_bytes: u64,
@@ -220,7 +221,7 @@ pub enum Effect {
         then: Vec<Message>,
     },
     /// Apply these entries, in order. They are committed, and durable in this member's log. The
-    /// data of a configuration change is encoded as by etcd, not as by raft-rs.
+    /// data of a configuration change has etcd's encoding, not that of raft-rs.
     Apply(Vec<Entry>),
     /// Replace the state of this member with this snapshot, whose database file has already been
     /// received. The next [`Effect::Persist`] of the same `drain` holds the snapshot record for the

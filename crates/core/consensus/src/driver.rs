@@ -65,9 +65,9 @@ pub struct Driver {
     held_votes: Vec<eraftpb::Message>,
     /// Whether a configuration change removed this member.
     removed: bool,
-    /// The member that was most recently removed from the configuration. It may not know about its
-    /// removal yet and still act as the leader, so its appends, heartbeats and snapshots are
-    /// dropped.
+    /// The member that was most recently removed from the configuration. It might still act as the
+    /// leader because it has not learned of its removal yet, so its appends, heartbeats and
+    /// snapshots are dropped.
     last_removed: Option<NodeId>,
     /// Proposals from other members that arrived while no leader could accept them.
     held_proposals: removed_leader::HeldProposals,
@@ -89,8 +89,8 @@ pub struct Driver {
     limits: ByteLimits,
 }
 
-/// When several voters notice at once that there is no leader, they start their elections this many
-/// ticks apart, to avoid a split vote; see [`Driver::campaign_in_turn`].
+/// When several voters notice at the same time that there is no leader, they start their elections
+/// this many ticks apart, to avoid a split vote; see [`Driver::campaign_in_turn`].
 const CAMPAIGN_TURN_TICKS: usize = 2;
 /// Number of ticks that an idle member without peers may sleep through; see
 /// [`Driver::quiet_ticks`].
@@ -99,8 +99,9 @@ const SOLE_QUIET_TICKS: usize = 100;
 impl Driver {
     /// Starts a member from its recovered state.
     ///
-    /// Committed entries after the snapshot are returned again by [`Effect::Apply`]. The caller
-    /// skips those at or below its consistent index.
+    /// Committed entries after the snapshot are returned again by [`Effect::Apply`]. The backend
+    /// already has the changes of the entries at or below the consistent index, so the caller must
+    /// not make those changes a second time.
     ///
     /// # Errors
     ///
@@ -232,12 +233,12 @@ impl Driver {
 
     /// Whether raft may start an election. raft-rs panics if the log of a new leader is not
     /// durable. Before an election, it also reads the committed entries after its applied index,
-    /// and panics if they are gone, as they can be while a snapshot is installed.
+    /// and panics if they are gone. They can be gone while a snapshot is being installed.
     fn may_campaign(&self) -> bool {
         let log_is_durable = self.writes.is_log_durable() && !self.node.has_unstable_entries();
-        // Only a sole voter needs a durable log before the election starts, because it wins at
-        // once. Any other candidate keeps the votes that it receives in `held_votes` until its log
-        // is durable.
+        // Only a sole voter needs a durable log before the election starts, because it wins
+        // immediately. Any other candidate keeps the votes that it receives in `held_votes` until
+        // its log is durable.
         !self.snapshots.is_installing()
             && (log_is_durable || !self.node.is_sole_voter())
             && self.may_become_candidate()
@@ -247,10 +248,10 @@ impl Driver {
         self.tick_log_check();
         self.remember_acknowledgements();
 
-        // A tick may start an election, which this member is not always allowed to do. If the
-        // reason is that its data may be outdated (`log_check`), the election timer still runs, so
-        // that this member forgets a silent leader and can vote for another member. If the only
-        // reason is a snapshot installation or a pending write, the timer stands still.
+        // A tick can start an election, but this member is not always allowed to campaign. If it
+        // must not campaign because its data may be outdated (`log_check`), the election timer
+        // still runs, so that this member forgets a silent leader and can vote for another member.
+        // If the only reason is a snapshot installation or a pending write, the timer stands still.
         if self.node.leads() || self.may_campaign() {
             self.node.tick();
         } else if !self.may_become_candidate() {

@@ -17,8 +17,8 @@ use super::*;
 pub(super) struct Acknowledged {
     /// The last committed entry that the other member has acknowledged.
     committed: LogEnd,
-    /// Identifies the process of the other member that last sent a log check query. A query with a
-    /// different ID shows that the member has restarted.
+    /// The ID in the other member's latest log check query, which identifies that member's process.
+    /// A query with a different ID shows that the member has restarted.
     run_id: Option<RunId>,
 }
 

@@ -1,7 +1,7 @@
 //! The committed entries on their way to the caller.
 //!
-//! Invariants: each entry is released to the caller once, and only when its index is at most
-//!             `APPLIED_LAG_MAX` above the applied index. That range is the *window*.
+//! Invariants: each entry is released to the caller at most once, and only when its index is at
+//!             most `APPLIED_LAG_MAX` above the applied index. That range is the *window*.
 
 use super::*;
 use types::limits;

@@ -111,8 +111,9 @@ impl Driver {
         }
     }
 
-    /// Proposes the next configuration change. A leader waits until the previous change is applied,
-    /// because raft-rs would otherwise silently replace the next change with an empty entry.
+    /// Proposes the queued configuration changes. A leader waits until the previous change is
+    /// applied, because raft-rs would otherwise silently replace the next change with an empty
+    /// entry.
     pub(super) fn flush_conf_changes(&mut self) {
         while !(self.node.leads() && self.node.has_pending_conf_change()) {
             match self.conf_changes.pop_front() {
@@ -121,7 +122,8 @@ impl Driver {
                 Some(Change::Own(request, change)) => {
                     match translate::conf_change_entry(change.encode()) {
                         Some(entry) => self.propose(vec![request], vec![entry]),
-                        // `None` means that the bytes do not decode, but they were just encoded.
+                        // `None` means that the bytes do not decode. That is not expected, because
+                        // they come straight from `encode`.
                         None => self.reject(vec![request], RejectReason::Invalid),
                     }
                 }
@@ -168,8 +170,9 @@ impl Driver {
         }
     }
 
-    /// Sends one read index request for the queued reads. After the first commit of a term, the
-    /// request covers all pending reads, because the previous leader may have dropped them.
+    /// Sends one read index request for the queued reads. Once per term, as soon as an entry of
+    /// that term is committed, the request covers all pending reads, because the previous leader
+    /// may have dropped them.
     pub(super) fn flush_reads(&mut self) {
         let can_respond = self.node.leader().is_some() && self.node.has_committed_in_term();
         let context = if can_respond && self.reads_term != self.node.term() {

@@ -16,11 +16,11 @@ use crate::{Fetch, ProgressState};
 const SLOW_FOLLOWER_TAILS: u64 = 8;
 
 /// The log remembers the byte offsets of some evicted entries, to estimate the size of a range.
-/// It records about this many offsets per `tail_bytes` of evicted data.
+/// It records roughly this many offsets per `tail_bytes` of evicted data.
 const OFFSETS_PER_TAIL: u64 = 16;
 
 impl Driver {
-    /// Drops applied entries from memory, except for the newest (about `ByteLimits::tail_bytes`),
+    /// Drops applied entries from memory, except for the newest (roughly `ByteLimits::tail_bytes`),
     /// which followers may still need.
     pub(super) fn evict(&mut self) {
         let applied = self.apply.applied();
@@ -68,7 +68,7 @@ impl Driver {
             .map(|(id, progress)| (id, progress.next))
             .collect();
 
-        // Each follower has at most one fetch pending, which reads about `tail_bytes` of entries.
+        // Each follower has at most one fetch pending, which reads roughly `tail_bytes` of entries.
         for (to, first) in behind {
             // `insert` marks the fetch as pending, and returns false if one was pending already.
             if leader.fetching.insert(to) {

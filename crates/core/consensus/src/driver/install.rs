@@ -43,7 +43,7 @@ impl Snapshots {
         matches!(self.incoming, Incoming::Persisting { .. })
     }
 
-    /// Whether a received snapshot is not installed yet.
+    /// Whether a received snapshot is not installed yet, or its log record is not durable yet.
     pub(super) fn is_installing(&self) -> bool {
         !matches!(self.incoming, Incoming::None)
     }
@@ -107,7 +107,8 @@ fn change_replaced(conf_state: &mut ConfState, change: &eraftpb::ConfChange) {
 }
 
 impl Driver {
-    /// Passes a snapshot to raft, which adopts its configuration at once if it accepts it.
+    /// Passes a snapshot to raft. If raft accepts the snapshot, raft immediately adopts the
+    /// snapshot's configuration.
     pub(super) fn receive_snapshot(&mut self, message: eraftpb::Message) {
         // The caller may still be applying configuration changes from before the snapshot, and must
         // be told the configuration after each change. So save the configuration before raft
@@ -117,7 +118,8 @@ impl Driver {
             if self.node.unstable_snapshot().is_none() { Some(self.conf_state()) } else { None };
 
         self.deliver(message);
-        // Raft holds no snapshot if it ignored this one, for example because it is outdated.
+        // Raft may have ignored this snapshot, for example because the snapshot is outdated. Raft
+        // then holds no snapshot, or still holds the earlier one.
         if let Some(index) = self.node.unstable_snapshot() {
             self.snapshots.floor = index;
             if let Some(before) = before {

@@ -7,7 +7,8 @@
 //! member, and a candidate that it voted for is in the term of that vote or a later one. So the
 //! member asks the others for their term and the end of their log. Until its own log is as up to
 //! date as the best of these logs, it does not become a candidate and refuses its vote to
-//! candidates with a worse log. It never votes in a term that another member had already reached.
+//! candidates with a worse log. It casts no new vote in a term that another member had already
+//! reached when that member first replied.
 //!
 //! ```text
 //!  AwaitingReplies ----------------> CatchingUp -------------------> Done
@@ -15,10 +16,10 @@
 //!               or an election timeout
 //! ```
 //!
-//! A leader that receives the query discards what the asking member had acknowledged, and
-//! determines its progress again (`driver::acknowledged`). Once a leader's reply or a heartbeat
-//! proves that committed entries are missing, this member votes only for candidates that have them,
-//! no matter how long the others do not reply.
+//! A leader that receives the query resets raft's progress for the asking member, and probes that
+//! member's log again (`driver::acknowledged`). Once a leader's reply or a heartbeat proves that
+//! committed entries are missing, this member votes only for candidates that have them, however
+//! long the other members stay silent.
 //!
 //! Owns:       the replies of the others; vote requests that arrived too early; which entries are
 //!             missing.
@@ -43,8 +44,8 @@ use missing::Missing;
 const MEMBERS_MAX: usize = 64;
 /// Upper bound for the random number of terms by which [`Driver::skip_terms`] raises the term.
 const SKIPPED_TERMS_MAX: u64 = 10_000;
-/// A member that has not replied for this many election timeouts may never return. After that time,
-/// this member no longer requires candidates, or itself, to match the silent member's log.
+/// A member that has not replied for this many election timeouts might never return. After that
+/// time, this member no longer requires candidates, or itself, to match the silent member's log.
 const SILENT_TIMEOUTS_MAX: usize = 2;
 
 /// How far this member has come with checking, after its start, whether it has lost data. The phase
@@ -80,7 +81,7 @@ struct PeerLog {
     /// its first reply.
     term: Term,
     end: LogEnd,
-    /// The tick at which the last message of the other member arrived.
+    /// The tick at which the other member's latest reply arrived.
     heard: usize,
 }
 
@@ -137,7 +138,7 @@ impl LogCheck {
     }
 
     /// The end of the most up-to-date log among the members heard from recently. Members that have
-    /// fallen silent are ignored, because they may never return.
+    /// fallen silent are ignored, because they might never return.
     fn best(&self) -> LogEnd {
         let is_recent =
             |reply: &&PeerLog| reply.heard + SILENT_TIMEOUTS_MAX * self.timeout >= self.ticks;
@@ -223,8 +224,8 @@ impl Driver {
         self.log_check.reported_voters.extend(voters.iter().take(MEMBERS_MAX));
     }
 
-    /// Whether this member may become a candidate: its log is up to date, and it cannot already
-    /// have voted in the next term.
+    /// Whether this member may become a candidate: its log is up to date, and there is no risk that
+    /// this member has already voted in the next term.
     pub(super) fn may_become_candidate(&self) -> bool {
         self.has_complete_log()
             && !self.is_passive()

@@ -25,8 +25,8 @@ impl Driver {
         }
 
         // Queries about logs and their replies (`log_check`) are not meant for raft. A member that
-        // was restored from a snapshot handles no other message until a peer has confirmed that it
-        // may take part; see `become_passive`.
+        // was restored from a snapshot handles no other message until a peer has confirmed that the
+        // restored member may take part; see `become_passive`.
         if self.receive_log_message(&message) || self.is_passive() {
             return;
         }
@@ -56,9 +56,10 @@ impl Driver {
             // Only one snapshot is installed at a time, so a second one is dropped. If the snapshot
             // being installed turns out to be too old, the leader sends another one.
             MessageType::MsgSnapshot if self.snapshots.is_installing() => return,
-            // The leader transfers its leadership to this member, but this member may not start an
-            // election yet. If it is still checking its log for lost entries after a restart,
-            // remember the request, so that `lead_if_asked` starts the election later.
+            // The leader transfers its leadership to this member, but this member is not allowed to
+            // start an election yet. If this member is still checking its log for lost entries
+            // after a restart, remember the request, so that `lead_if_asked` starts the election
+            // later.
             MessageType::MsgTimeoutNow if !self.may_campaign() => {
                 if !self.may_become_candidate() && Term(message.term) == self.node.term() {
                     self.asked_to_lead = Some(Term(message.term));
@@ -105,11 +106,11 @@ impl Driver {
         }
     }
 
-    /// Passes an append to raft, and saves a message where possible: if the append has no entries
-    /// and only advances the commit index, the response tells the leader nothing new, and is
-    /// dropped. If the leader does need a response, because an earlier acknowledgement was lost, it
-    /// sends the append again. The second append does not advance the commit index, so its response
-    /// is sent.
+    /// Passes an append to raft, and avoids sending a response where possible: if the append has no
+    /// entries and only advances the commit index, the response tells the leader nothing new, and
+    /// is dropped. If the leader does need a response, because an earlier acknowledgement was lost,
+    /// it sends the append again. The second append does not advance the commit index, so its
+    /// response is sent.
     fn receive_append(&mut self, message: eraftpb::Message) {
         let is_empty = message.entries.is_empty();
         let commit = self.node.committed();
@@ -149,9 +150,9 @@ impl Driver {
         let node = &self.node;
         let last = self.node.committed();
 
-        // The message reveals the leader's term at the index of each of its entries, and at one
-        // more position, `anchor`: the last entry that the snapshot covers, or the entry before the
-        // appended entries.
+        // The message reveals which term the leader's log has at the index of each appended entry,
+        // and at one more position, `anchor`: the last entry that the snapshot covers, or the entry
+        // before the appended entries.
         let metadata = message.snapshot.as_ref().map(|snapshot| &snapshot.metadata);
         let snapshot = metadata.filter(|metadata| metadata.index > 0);
         let anchor = match snapshot {
@@ -163,8 +164,8 @@ impl Driver {
         // Compare only up to the commit index. A leader may overwrite any later entry.
         let differs = |theirs: &LogEnd| match node.term_at(theirs.index) {
             // `term_at` returns 0 for a compacted entry, whose term is unknown. But terms never
-            // decrease along a log, so the logs certainly differ if the leader's term at this index
-            // is later than the term of this member's last entry.
+            // decrease along a log, so the logs certainly differ if the leader's entry at this
+            // index has a later term than this member's last entry.
             Term(0) => theirs.term > node.log_end().term,
             own => own != theirs.term,
         };
@@ -200,8 +201,8 @@ impl Driver {
 
     /// Starts the election that the leader asked for earlier. The election could not start
     /// immediately in two cases: raft allows none while a committed configuration change is not
-    /// applied, which is the normal case after the removal of a leader; and a member that was just
-    /// started first waits for the other members' replies about their logs.
+    /// applied, which is the normal case after the removal of a leader; and after each start, a
+    /// member must wait for the other members' replies about their logs.
     pub(super) fn lead_if_asked(&mut self) {
         if !self.may_campaign() {
             return;

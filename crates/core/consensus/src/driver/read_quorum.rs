@@ -65,7 +65,8 @@ impl Driver {
         // before this leader's first entry. So the read index is at least the index of that first
         // entry.
         let index = committed.max(leader.first_index);
-        // The entry exists: `admit` requires it of other members, and `send_read` always adds it.
+        // `entries[0]` exists: `admit` requires it in requests from other members, and `send_read`
+        // always adds it.
         let context = message.entries[0].data.clone();
         let request = Request { from, context, index, round: leader.reads.last_round + 1 };
 
@@ -156,13 +157,13 @@ impl Driver {
         let committed = self.committed();
         let RoleState::Leader(Leader { reads, .. }) = &mut self.role else { return None };
 
-        // A new leader's read index is its first entry, which may not be committed yet.
+        // A new leader's read index is its first entry, which might not be committed yet.
         let oldest = reads.requests.front()?;
         if oldest.index > committed {
             return None;
         }
 
-        // A response to a later round counts too, since that round also began after the request.
+        // A response to a later round counts too, because that round also began after the request.
         let responded = reads.responded.iter().filter(|(_, round)| **round >= oldest.round);
         let is_confirmed = self.node.is_quorum(responded.map(|(id, _)| *id));
         if is_confirmed { reads.requests.pop_front() } else { None }

@@ -36,8 +36,9 @@ pub(super) struct Writes {
     ballot: (Term, NodeId),
     /// Number of the last write that records the commit of a member's removal. Nothing is applied
     /// until this write is durable. Otherwise this member could apply the removal, which makes the
-    /// removed member stop, and then lose the commit index in a crash. After its restart, it would
-    /// still count the removed member as a voter, and could wait forever for that member's vote.
+    /// removed member stop, and then lose the commit index in a crash. After restarting, this
+    /// member would still count the removed member as a voter, and could wait forever for that
+    /// member's vote.
     removal_number: u64,
 }
 
@@ -93,8 +94,8 @@ impl Writes {
             // waited for entries to be written, slow disks would make every leader step down. So
             // these responses wait only until the term and vote are durable.
             MessageType::HeartbeatResp => self.is_ballot_durable(),
-            // Votes and acknowledgements must wait. So must the messages of a leader whose term is
-            // not durable yet; `send_early` handles a leader whose term is durable.
+            // Votes and acknowledgements must wait. The same is true of the messages of a leader
+            // whose term is not durable yet; `send_early` handles a leader whose term is durable.
             _ => false,
         }
     }
@@ -120,7 +121,7 @@ impl Writes {
         assert_eq!(self.ballot, (Term(self.recorded.term), NodeId(self.recorded.vote)));
     }
 
-    /// Makes the next drain write the commit index.
+    /// Causes the next `Driver::drain` to write the commit index.
     pub(super) fn demand_commit(&mut self) {
         self.is_commit_demanded = true;
     }
@@ -212,7 +213,7 @@ impl Driver {
         self.limit_appends_in_flight();
 
         // Send the messages that need not wait for the disk. `send_early` checks whether the term
-        // and vote are durable, so it must already know if this `Ready` changes them.
+        // and vote are durable, so a new term or vote in this `Ready` must be recorded first.
         if let Some(hard_state) = ready.hs() {
             self.writes.note_ballot(number, hard_state);
         }
@@ -248,8 +249,8 @@ impl Driver {
     /// gone by then. If this member no longer leads, the message is dropped, and the next leader
     /// sends its own.
     fn send_early(&mut self, ready: &mut Ready) -> Vec<Message> {
-        // A leader may replicate entries while it writes them (raft thesis 10.2.1), but only
-        // once a crash cannot make it forget its term.
+        // A leader may replicate entries while it writes them (raft thesis 10.2.1), but only after
+        // its term is durable, so that a crash cannot make it forget the term.
         let may_send_all = self.node.leads() && self.writes.is_ballot_durable();
         let mut messages = ready.take_messages();
         messages.append(&mut ready.take_persisted_messages());
@@ -349,7 +350,7 @@ impl Driver {
     /// Writes the commit index without any entries, if [`Input::RecordCommit`] or a committed
     /// configuration change has demanded that it not wait for the next write.
     pub(super) fn record_commit(&mut self) {
-        // The request stays pending until the record of a received snapshot is durable.
+        // The demand stays pending until the record of a received snapshot is durable.
         if self.snapshots.is_persisting() {
             return;
         }
@@ -415,8 +416,8 @@ impl Driver {
             self.evict();
 
             // The leader may have tried to transfer its leadership to this member while an
-            // unapplied configuration change prevented an election. Start that election once no
-            // change is left.
+            // unapplied configuration change prevented an election. Start that election as soon as
+            // no change awaits the caller's decision.
             if self.asked_to_lead.is_some() && !self.apply.awaits_response() {
                 self.lead_if_asked();
             }

@@ -6,15 +6,15 @@
 //! Never:      sends proposals or acknowledgements of its own, because it no longer leads.
 //! Invariants: a removed leader sends messages only in the term that it led, and only until a new
 //!             leader is known; the commit index sent to a member never exceeds what that member
-//!             has acknowledged; each proposal is forwarded once.
+//!             has acknowledged; each proposal is forwarded at most once.
 //! Source:     raft thesis 4.2.2 and 4.2.3; docs/decisions/0031.
 
 use super::*;
 use proto::raftpb::MessageType;
 
-/// A removed leader asks the same voter to take over for this many ticks, before it tries the next
-/// voter. The first request often has no effect, because the receiver has not applied the removal
-/// yet.
+/// For this many ticks, a removed leader keeps asking the same voter to take over. Then it tries
+/// the next voter. The first request often has no effect, because the receiver has not applied the
+/// removal yet.
 const TURN_TICKS: usize = 3;
 
 /// Limit for the bytes in [`HeldProposals`], including a fixed overhead for each message. Further
@@ -26,8 +26,8 @@ const HELD_OVERHEAD_BYTES: usize = 1024;
 const HELD_ELECTION_TIMEOUTS: usize = 3;
 
 /// Proposals of other members that arrived while no leader could accept them: this member is
-/// transferring its leadership, or has done so and does not know the new leader yet. raft-rs would
-/// drop them silently, and their clients would wait until they time out.
+/// transferring its leadership, or knows no leader, for example right after such a transfer.
+/// raft-rs would drop them silently, and their clients would wait until they time out.
 #[derive(Default)]
 pub(super) struct HeldProposals {
     messages: Vec<eraftpb::Message>,
@@ -64,7 +64,8 @@ pub(super) struct RemovedLeader {
     ticks: usize,
     /// The other members and the last log index known to be on each of them.
     others: Vec<(NodeId, LogIndex)>,
-    /// The voters that may take over, the most up-to-date first.
+    /// The voters that may take over. Recently active voters come first, and within each group the
+    /// voter with the most up-to-date log.
     successors: Vec<NodeId>,
 }
 
@@ -174,8 +175,8 @@ impl Driver {
         let RoleState::RemovedLeader(removed_leader) = &mut self.role else { return };
         removed_leader.ticks += 1;
 
-        // The request to take over is sent before the commit index: a member that learns the commit
-        // index first ignores the request until it has applied the removal.
+        // The request to take over is sent before the commit index: if a member already knows the
+        // commit index, it ignores the request until it has applied the removal.
         let messages = removed_leader
             .timeout_now(self.id)
             .into_iter()

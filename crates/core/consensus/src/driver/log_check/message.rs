@@ -9,8 +9,8 @@
 //!                    8 zeros | "log end:" | run ID | term of `acknowledged` | voters
 //! ```
 //!
-//! Numbers in the context have eight bytes and are big-endian. A leader of etcd 3.7 takes the first
-//! eight bytes for the number of reads that the sender confirms, so they must be zero.
+//! Numbers in the context have eight bytes and are big-endian. A leader of etcd 3.7 interprets the
+//! first eight bytes as the number of reads that the sender confirms, so those bytes must be zero.
 
 use proto::raftpb::{Message, MessageType};
 use types::{NodeId, Term};

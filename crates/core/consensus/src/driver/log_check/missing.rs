@@ -11,8 +11,8 @@ pub(super) struct Missing {
     /// bound.
     pub(super) end: LogEnd,
     /// The term of a leader whose heartbeat, since the last tick, had a commit index beyond the end
-    /// of this member's log. That leader still believes that this member has all entries that it
-    /// acknowledged before its restart.
+    /// of this member's log. That leader still believes that this member has all entries that this
+    /// member acknowledged before restarting.
     shown_in: Option<Term>,
     /// Ticks since the entries were found missing, or since `depose_leader_if_outdated` last raised
     /// the term.
@@ -37,9 +37,10 @@ impl Driver {
         let known = before.as_ref().map_or(LogIndex(0), |missing| missing.end.index);
         let ticks = before.as_ref().map_or(0, |missing| missing.ticks);
 
-        // A former leader knows only what this member acknowledged during its own term. So evidence
-        // of a smaller loss must not replace the stored position. For the same index, a reply is
-        // better evidence than a heartbeat, which gives only an upper bound for the entry's term.
+        // A former leader knows only what this member acknowledged during that leader's term. So
+        // evidence of a smaller loss must not replace the stored position. For the same index, a
+        // reply is better evidence than a heartbeat, which gives only an upper bound for the
+        // entry's term.
         let is_reply = shown_in.is_none();
         let is_better = end.index > known || (end.index == known && is_reply);
         self.log_check.missing = Some(match before {
@@ -81,8 +82,8 @@ impl Driver {
         // `take` clears the evidence at every tick, so only a heartbeat since the last tick counts.
         let Some(leads_in) = missing.shown_in.take() else { return };
 
-        // The leader may understand the query and just not have received it yet, so wait for an
-        // election timeout before deposing the leader.
+        // The leader might support the query but not have received it yet, so wait for an election
+        // timeout before deposing the leader.
         // If this member is already in a later term than that leader, it need not raise its term.
         if missing.ticks > self.log_check.timeout && self.node.term() <= leads_in {
             missing.ticks = 0;

@@ -79,8 +79,9 @@ impl Driver {
         }
 
         // The candidate may lack committed entries that this member has lost. The member that
-        // reported the loss has those entries. It needs an exemption, because the term in
-        // `missing.end` may be only an upper bound, which even its log does not reach.
+        // reported the loss has those entries. That member is exempt from this check, because the
+        // term in `missing.end` may be only an upper bound, which even that member's log does not
+        // reach.
         if let Some(missing) = &log_check.missing
             && missing.from != candidate
             && end < missing.end
