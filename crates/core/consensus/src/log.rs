@@ -7,7 +7,7 @@
 //!
 //! Owns:       the entries in memory; the terms of evicted ones; the requests for snapshots.
 //! Uses:       `raft::Storage`.
-//! Never:      I/O. Entries held here may not be durable yet (see `driver::ready`).
+//! Never:      I/O. Entries held here might not be durable yet (see `driver::ready`).
 //! Invariants: entries follow `base` without gaps; terms never decrease.
 //! Source:     internals/raft-library.md 3 and 4 (traps 4 and 7).
 
@@ -27,8 +27,8 @@ const ENTRY_OVERHEAD_BYTES: u64 = 96;
 /// When the in-memory log releases unused memory, it keeps room for at least this many entries.
 const CAPACITY_KEPT: usize = 4096;
 
-/// The position of a log's last entry. Positions are ordered as raft compares the logs of
-/// candidates.
+/// The position of a log's last entry. Positions are ordered in the way that raft compares the logs
+/// of candidates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LogEnd {
     pub(crate) term: Term,
@@ -197,9 +197,9 @@ impl MemoryLog {
     pub(crate) fn index_leaving(&self, bytes: u64) -> LogIndex {
         match self.evicted.index_from(self.end_offset.saturating_sub(bytes)) {
             Some(first_kept) => previous(first_kept),
-            // No evicted entry is known to begin within the last `bytes` bytes, so only entries in
-            // memory remain. The offsets of evicted entries are only sampled, so this may also drop
-            // a few evicted entries that would have fitted.
+            // No evicted entry is known to begin within the last `bytes` bytes, so the compaction
+            // keeps only entries that are in memory. The offsets of evicted entries are only
+            // sampled, so this may also drop a few evicted entries that would have fitted.
             None => self.index_leaving_before(self.last(), bytes),
         }
     }
@@ -214,8 +214,8 @@ impl MemoryLog {
         LogIndex(self.last_evicted.0 + excess as u64)
     }
 
-    /// Returns the last index of a chunk of evicted entries that starts at `first` and holds about
-    /// `bytes` bytes.
+    /// Returns the last index of a chunk of evicted entries that starts at `first` and holds
+    /// roughly `bytes` bytes.
     pub(crate) fn end_of_chunk(&self, first: LogIndex, bytes: u64) -> LogIndex {
         let next = self.evicted.index_from(self.evicted.offset(first) + bytes.max(1));
         // If no later offset is recorded, the chunk extends to the last evicted entry.

@@ -120,7 +120,8 @@ impl Node {
         LogEnd { term: Term(self.raw.raft.raft_log.last_term()), index: self.last_index() }
     }
 
-    /// The term of an entry; 0 if it is compacted or beyond the end of the log.
+    /// The term of an entry; 0 if `index` is before the last compacted entry, or beyond the end of
+    /// the log.
     pub(crate) fn term_at(&self, index: LogIndex) -> Term {
         Term(self.raw.raft.raft_log.term(index.0).unwrap_or(0))
     }

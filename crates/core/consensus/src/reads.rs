@@ -52,8 +52,8 @@ struct Round {
 }
 
 impl ReadRounds {
-    /// Creates the state without any reads. Members with different IDs or seeds issue different
-    /// contexts.
+    /// Creates the state without any reads. Members with different IDs or seeds almost certainly
+    /// issue different contexts.
     pub(crate) fn new(id: NodeId, seed: u64) -> Self {
         // The top 16 bits come from the member ID, and the other 48 from the seed of this run.
         let base = (id.0 << 48) | (jitter::mix(seed) >> 16);

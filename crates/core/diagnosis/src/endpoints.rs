@@ -12,8 +12,8 @@ use crate::finding::{self, Problem, Severity};
 use crate::roster::Participation;
 
 /// The kinds of findings that [`best_view`] copies from a member's description of the cluster, even
-/// if it prefers the description that the client made over the client ports. The members' reports
-/// on the peer ports show these problems better than the metrics on their client ports do.
+/// if `best_view` prefers the description that the client made over the client ports. The members'
+/// reports on the peer ports show these problems better than the metrics on their client ports do.
 const INSIDE_KINDS: [&str; 6] =
     ["slow-disk", "elections", "damaged", "foreign-peers", "unready", "no-archive-writer"];
 
@@ -93,8 +93,8 @@ fn unchecked(cluster: &MembersResponse) -> usize {
 ///
 /// The cluster ID alone cannot tell: a member that is restarted with `--force-new-cluster` keeps
 /// the ID, but drops all other members. So the views must also share at least two members. A
-/// cluster of up to two members is exempt, because there one ordinary membership change can leave
-/// the views with just one member in common.
+/// cluster of up to two members is exempt, because in such a cluster a single ordinary membership
+/// change can leave the views with just one member in common.
 #[must_use]
 pub fn is_same_cluster(view: &MembersResponse, largest: &MembersResponse) -> bool {
     let shared = view

@@ -1,5 +1,6 @@
-//! Tells lasting problems from passing states, by looking at a cluster several times. Each look is
-//! a *round*: the caller collects the members' reports and passes them to [`Examination::assess`].
+//! Distinguishes lasting problems from temporary states, by looking at a cluster several times.
+//! Each look is a *round*: the caller collects the members' reports and passes them to
+//! [`Examination::assess`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,10 +15,11 @@ use crate::roster::Roster;
 
 /// How long a state that is normal for a moment, such as lag, must last to be reported.
 const GRACE: Duration = Duration::from_secs(2);
-/// The shortest interval between two rounds of collecting reports. Later intervals are longer.
+/// The shortest interval between two rounds of collecting reports. Later intervals are longer,
+/// except that the final interval is cut short at the end of [`GRACE`].
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// Tells lasting problems of a cluster from states that pass by themselves. The caller collects the
+/// Distinguishes a cluster's lasting problems from temporary states. The caller collects the
 /// members' reports several times, and passes each *round* of reports to [`Self::assess`].
 #[derive(Debug, Default)]
 pub struct Examination {
@@ -28,7 +30,7 @@ pub struct Examination {
 /// The log positions from earlier rounds against which later rounds measure progress.
 ///
 /// In a busy cluster, even a healthy member is usually a little behind the current commit index.
-/// But it soon passes the commit index of the first round, so only a member that fails to do so
+/// But it soon reaches the commit index of the first round, so only a member that fails to do so
 /// counts as lagging.
 #[derive(Debug, Default)]
 pub(crate) struct Baseline {
@@ -75,14 +77,14 @@ impl Examination {
         cluster.findings = findings;
         finding::conclude(cluster);
 
-        // Another round is useful only while a problem may still pass by itself.
+        // Another round is useful only while a problem may still go away by itself.
         let waited = now.saturating_sub(*self.first_round_at.get_or_insert(now));
         if !may_pass || waited >= GRACE {
             return None;
         }
 
-        // Early rounds follow quickly, so that a healthy cluster gets its result soon. The last
-        // interval ends with the grace period.
+        // Early rounds follow quickly, so that a healthy cluster gets its result soon. No interval
+        // extends past the end of the grace period.
         let interval = (waited / 2).max(INTERVAL_MIN);
         Some(interval.min(GRACE - waited))
     }

@@ -346,8 +346,8 @@ fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
     let ArchiveProgress { url, error, safe_unix_ms, .. } = progress;
 
     // The archive may hold the data of several clusters, so that a restore would not pick this
-    // cluster's data. `ArchiveProgress` has no field for this case, so it is recognised by the
-    // start of the error message from the member that writes the archive.
+    // cluster's data. `ArchiveProgress` has no field for this case, so the case is recognised by
+    // the first words of the error message from the member that writes the archive.
     if error.starts_with("several histories") {
         return draft("archive-ambiguous", Warning, &[writer])
             .cause("a restore from the archive would not take this cluster's history")
@@ -375,7 +375,8 @@ fn advice(failure: &str) -> &'static str {
         "name" => "Check the DNS record of its host name.",
         "tls" => "Check the dates, names and CA of the certificates.",
         // The failure is `other`, which covers every remaining error, such as a connection that
-        // breaks or a response from the wrong server. An unknown failure name ends here too.
+        // breaks or a response from the wrong server. An unknown failure name also gets this
+        // advice.
         _ => "Read its log, and check that nothing else uses its port.",
     }
 }
@@ -393,7 +394,7 @@ fn time(unix_ms: i64) -> String {
     gojson::time::format((unix_ms / 1_000).saturating_mul(1_000_000_000))
 }
 
-/// Returns a member's name, or its ID if it has not started yet.
+/// Returns a member's name, or its ID if it has no name yet.
 #[must_use]
 pub fn name_of(member: &MemberState) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }

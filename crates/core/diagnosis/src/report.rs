@@ -8,7 +8,7 @@ use types::{LogIndex, Term};
 
 /// The period in which elections are counted.
 pub const ELECTION_WINDOW: Duration = Duration::from_secs(15 * 60);
-/// A log sync that takes as long as the default heartbeat interval is slow.
+/// A log sync that takes at least as long as the default heartbeat interval is slow.
 const SLOW_SYNC_MS: u64 = 100;
 /// The fewest log syncs from which a mean duration is computed. Fewer syncs say nothing about a
 /// disk.
@@ -19,8 +19,8 @@ const SYNCS_MIN: u64 = 5;
 pub struct Observation {
     /// The cluster to which it belongs, if it says so.
     pub cluster_id: Option<u64>,
-    /// Bounds for how far its clock is ahead of the clock of the observer, the member or `etcdctl`
-    /// process that collects the reports.
+    /// Bounds for how far its clock is ahead of the clock of the observer (the member or `etcdctl`
+    /// process that collects the reports).
     pub clock_offset_ms: Option<RangeInclusive<i64>>,
     /// `None` if it does not report its state to this observer.
     pub report: Option<Report>,

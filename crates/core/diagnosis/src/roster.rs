@@ -45,7 +45,7 @@ impl Participation {
     }
 }
 
-/// A member with all that is known about it.
+/// A member, together with everything that is known about it.
 pub(crate) struct Seat<'a> {
     pub(crate) member: &'a MemberState,
     /// `None` unless the member itself has responded.
@@ -67,7 +67,7 @@ impl<'a> Seat<'a> {
 
         // A member that is restarted with `--force-new-cluster` keeps its cluster ID and member ID.
         // The only sign is that it leads, but tracks no member except itself. In a cluster of two
-        // voters that proves nothing, because removing the other voter looks the same.
+        // voters, this sign proves nothing, because removing the other voter looks the same.
         let has_seceded = report.is_some_and(|report| report.followers.len() == 1)
             && cluster.members.iter().filter(|member| !member.is_learner).count() > 2;
         let other_cluster = seen.and_then(|seen| seen.cluster_id).filter(|id| *id != cluster_id);
@@ -229,8 +229,9 @@ impl<'a> Roster<'a> {
     /// Counts the voters, and computes how many of them may fail.
     ///
     /// A majority is sure to elect a leader and commit only if its voters are all connected to each
-    /// other (decision 0074). So the voter with the most broken links is left out repeatedly, until
-    /// the rest are fully connected. `may_fail` is the number by which the rest exceed a majority.
+    /// other (decision 0074). So, starting from the active and dependable voters, each step leaves
+    /// out the voter with the most broken links, until the rest are fully connected. `may_fail` is
+    /// the number by which the rest exceed a majority.
     pub(crate) fn quorum(&self) -> Quorum {
         let mut linked: Vec<_> =
             self.voters().filter(|seat| seat.participation == Active).collect();

@@ -25,7 +25,7 @@ pub struct Waiting {
 pub struct Peer {
     /// Its member ID.
     pub id: u64,
-    /// Empty if it has never started.
+    /// Empty if it comes from `member add` and has never started.
     pub name: String,
     /// Where the waiting member looks for it.
     pub peer_urls: Vec<String>,

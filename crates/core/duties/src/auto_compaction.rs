@@ -11,7 +11,7 @@ use types::Revision;
 const PERIOD_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 /// The time between two compactions with [`Retention::Revisions`].
 const REVISIONS_INTERVAL: Duration = Duration::from_secs(300);
-/// How often the revision is recorded between two compactions with [`Retention::Period`].
+/// How many times the revision is recorded between two compactions with [`Retention::Period`].
 const SAMPLES_PER_INTERVAL: u32 = 10;
 
 /// How much history is kept: `--auto-compaction-mode` and `--auto-compaction-retention`.
@@ -63,7 +63,8 @@ impl AutoCompaction {
             }
         };
 
-        // The target is zero or negative while the store has no more revisions than must be kept.
+        // The target is zero or negative while the current revision does not exceed the number of
+        // revisions to keep.
         let is_due = target > Revision::ZERO && now >= self.compacted_at + interval;
         is_due.then_some(target)
     }
@@ -79,8 +80,8 @@ impl AutoCompaction {
 
         // Take the earliest of three times: when the next sample is due; when a sample becomes
         // older than the retention period, so that its revision may be compacted; and when the
-        // interval since the last compaction ends. The oldest sample may have reached that age
-        // already, so the second oldest is considered too.
+        // interval since the last compaction ends. The oldest sample may already be older than the
+        // retention period, so the second oldest sample is considered too.
         let interval = period.min(PERIOD_INTERVAL_MAX);
         let sample =
             self.samples.back().map_or(now, |(at, _)| *at) + interval / SAMPLES_PER_INTERVAL;

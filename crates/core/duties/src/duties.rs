@@ -31,7 +31,7 @@ const GO_PLACEHOLDER: ClusterVersion = ClusterVersion { major: 3, minor: 0 };
 /// Settings of this member for the periodic tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Whether this member serves the v2 API. If so, the cluster version must stay at one that
+    /// Whether this member serves the v2 API. If so, the cluster version must remain a version that
     /// supports v2.
     pub v2_enabled: bool,
     /// Whether this member, as the leader, removes v2 nodes whose TTL has expired. It is false only
@@ -271,9 +271,10 @@ fn is_due(due_ms: Option<u64>, now_ms: u64) -> bool {
     due_ms.is_none_or(|due| due <= now_ms)
 }
 
-/// Returns whether this leader may set the cluster version. The leader must keep an existing
-/// version, because a higher version would prevent older releases from joining. The exception is
-/// [`GO_PLACEHOLDER`], which a Go leader sets only until it knows every member's version.
+/// Returns whether this leader may set or raise the cluster version. The leader must not raise an
+/// existing version, because a higher version would prevent older releases from joining. The
+/// exception is [`GO_PLACEHOLDER`], which a Go leader sets only until it knows every member's
+/// version.
 fn may_change(current: Option<ClusterVersion>) -> bool {
     current.is_none_or(|version| version <= GO_PLACEHOLDER)
 }
@@ -309,7 +310,7 @@ fn next_version(
     must_change.then_some(next)
 }
 
-/// Returns the cluster version for a server version, which is its first two numbers.
+/// Returns the cluster version for a server version: the first two numbers of `text`.
 fn parse_server_version(text: &str) -> Option<ClusterVersion> {
     let mut parts = text.split('.');
     let major = parts.next()?.parse().ok()?;

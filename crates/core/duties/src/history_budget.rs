@@ -12,15 +12,16 @@
 /// few writes.
 const FULL_PERCENT: u64 = 95;
 
-/// If no member runs Go's etcd, the leader compacts once the database reaches this many quarters of
+/// If no member runs Go's etcd, the leader compacts when the database reaches this many quarters of
 /// [`Space::ceiling_bytes`]. It compacts later if much of the data cannot be compacted.
 const START_QUARTERS: u64 = 3;
-/// If a member runs Go's etcd, the leader compacts once old revisions fill a third of the space
+/// If a member runs Go's etcd, the leader compacts when old revisions fill a third of the space
 /// that live data leaves free. The safety margin is an estimate, because no member sees the size of
 /// a Go member's database file.
 const GO_START_DIVISOR: u64 = 3;
-/// If a member runs Go's etcd, writes wait once the database has grown past the size at which the
-/// leader compacts, by a sixteenth of the space that live data leaves free.
+/// If a member runs Go's etcd, writes wait when the database has grown too far past the size at
+/// which the leader compacts. The limit for that growth is a sixteenth of the space that live data
+/// leaves free.
 const GO_HOLD_DIVISOR: u64 = 16;
 /// A compaction frees a fifth of the history that the database holds at `start_bytes`.
 const FREED_DIVISOR: u64 = 5;

@@ -5,8 +5,9 @@
 //! Uses:       `proto`, `membership` for JSON and versions.
 //! Never:      sets request IDs; the code that proposes the entry does.
 //! Invariants: Go etcd 3.4 crashes on the v3 format and 3.7 on the v2 format; 3.5 and 3.6 read
-//!             both. The v2 format is used until a later release is involved, so that 3.4 can still
-//!             join.
+//!             both. The v2 format is used until the cluster version or a Go member's version
+//!             reaches 3.6, so that 3.4 can still join. It is also used as long as a member runs
+//!             3.4.
 //! Source:     internals/peer-protocol.md.
 
 use membership::{ClusterVersion, Member};

@@ -46,8 +46,8 @@ pub(crate) enum Address {
     /// The data has no member at this process's peer URLs, and no voter at a URL in
     /// `--initial-cluster`.
     New,
-    /// Like `New`, and the data is known to be a copy: since this process started, another process
-    /// with the same member ID has responded.
+    /// Like `New`, and the data is known to be a copy: another process with the same member ID has
+    /// responded at some time after this process started.
     Copied,
 }
 
@@ -98,7 +98,7 @@ impl Address {
             // `New` stays until the address is confirmed or the original responds. `Copied` stays
             // even if the original has stopped responding, and a confirmation does not end
             // `Swapped`. `Known` stays even if an original responds; `Situation::classify` then
-            // ends the start.
+            // aborts the start.
             _ => self.clone(),
         }
     }

@@ -11,8 +11,9 @@ use crate::protocol::{Identity, Presence};
 /// How long a member must be unreachable from all other members before a newcomer (an empty member
 /// that asks to join) at a different address can take its name.
 ///
-/// The same delay applies if `--max-learners` is reached and one more voter would raise the quorum:
-/// a newcomer waits this long for a learner slot before it joins as a voter.
+/// The same delay applies if `--max-learners` is reached: a newcomer waits this long for a learner
+/// slot before it joins as a voter. It skips this wait if one more voter does not raise the quorum,
+/// all learners respond, and no learner is expected to be promoted.
 pub const SILENCE: Duration = Duration::from_secs(30);
 
 /// The membership change that the leader must propose next to admit a newcomer, an empty member
@@ -29,8 +30,8 @@ pub enum Change {
 /// members, in the format of [`Member::label`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdmissionError {
-    /// The newcomer does not respond at its peer URLs. It may have lost its data directory, and
-    /// with it its ID, since it asked to join.
+    /// The newcomer does not respond at its peer URLs. After asking to join, it may have lost its
+    /// data directory, and therefore its ID.
     #[error(
         "the leader cannot reach this member; check DNS, firewalls and --initial-advertise-peer-urls"
     )]
@@ -84,7 +85,7 @@ pub fn next_change(
     present: &[Presence],
     silent_for: Duration,
 ) -> Result<Change, AdmissionError> {
-    // The newcomer may have lost its data directory, and with it its ID, since it asked to join. So
+    // After asking to join, the newcomer may have lost its data directory, and therefore its ID. So
     // the leader requires a fresh response with that ID.
     let own = present
         .iter()
@@ -149,9 +150,10 @@ fn check_direct_vote(
     // votes, and so do five. So even a newcomer that never starts does no harm. This is the usual
     // case when a member is replaced, because the old member has just been removed.
     if newcomer.wants_vote && voters.is_multiple_of(2) {
-        // A promotion would make the number odd, so the newcomer lets it go first. A learner that
-        // does not respond may be just starting, and be promoted too. But a stuck or dead learner
-        // must not keep the cluster from replacing a voter, so this wait is limited.
+        // A promotion would make the number of voters odd, so the newcomer waits for an expected
+        // promotion. A learner that does not respond may still be starting, and may then be
+        // promoted too. But a stuck or dead learner must not keep the cluster from replacing a
+        // voter, so this wait is limited.
         let has_silent_learner = membership.learners().any(|learner| presence(learner).is_none());
         if (expects_promotion || has_silent_learner) && waited < SILENCE {
             return Err(AdmissionError::IdleLearners(learners));
@@ -159,7 +161,7 @@ fn check_direct_vote(
         return Ok(());
     }
 
-    // With an odd number of voters, one more raises the quorum. The newcomer may never start, so
+    // With an odd number of voters, one more raises the quorum. The newcomer might never start, so
     // the voters that are running and connected to each other must form the new quorum without it.
     let working = membership.voters().filter(|voter| voter.is_started()).filter_map(presence);
     let working: Vec<_> = working.filter(|voter| !voter.is_stopping).collect();

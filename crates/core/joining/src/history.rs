@@ -23,14 +23,15 @@ impl Running {
     pub(crate) fn is_made_from(&self, old: &Self) -> bool {
         // Suppose that cluster A was restored from a snapshot, and cluster B was later recovered
         // from A. Then the operator restores the same snapshot again. The new data has A's cluster
-        // ID and snapshot fingerprint, so B would seem to be made from it, although it is newer
-        // than B. So data that has just been restored never counts as the source.
+        // ID and snapshot fingerprint, so B would seem to be made from the new data, although that
+        // data is newer than B. So data that has just been restored never counts as the source.
         let is_source = self.source_log.source_fingerprint == old.source_log.fingerprint
             && !old.is_newly_restored();
         self.origin == Some(old.cluster) && (is_source || old.has_no_data())
     }
 
-    /// Whether the data comes from a snapshot, and no leader has committed an entry since.
+    /// Whether the data comes from a snapshot, and no leader has committed an entry after the
+    /// restore.
     pub(crate) fn is_newly_restored(&self) -> bool {
         self.origin.is_some() && self.committed_term == Term::BOOTSTRAP
     }

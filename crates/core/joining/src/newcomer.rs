@@ -10,8 +10,8 @@ use crate::protocol::{
 };
 use crate::recovery::LostMajority;
 
-/// The most members that are remembered because they have sent a hello although `--initial-cluster`
-/// does not name them.
+/// The maximum number of members outside `--initial-cluster` that are remembered, so that they get
+/// a hello too.
 pub(crate) const UNLISTED_MAX: usize = 16;
 
 /// What a member without data does after it has sent a [`Hello`] to the others and collected their
@@ -114,7 +114,8 @@ impl Newcomer {
         receivers.extend(self.unlisted.clone());
         receivers.remove(&self.own.name);
         // Only the leader can admit this member, and `--initial-cluster` may lack the leader.
-        // `take` forgets the leader, so it is added only if the last round has named it.
+        // `take` forgets the leader, so the leader is added only if a reply in the previous round
+        // has named it.
         if let Some(Identity { name, peer_urls, .. }) = self.leader.take() {
             receivers.entry(name).or_insert(peer_urls);
         }
@@ -259,7 +260,7 @@ impl Newcomer {
 
     fn why_not_admitted(&self, round: &Round) -> String {
         // Pass on the reason that another member gives. Prefer a member that takes part in its
-        // cluster to a member that is itself kept out.
+        // cluster over a member that is itself kept out.
         let mut states: Vec<_> = round.values().flatten().filter_map(Reply::running).collect();
         states.sort_by_key(|state| state.fence.is_some());
         for state in states {
@@ -309,8 +310,8 @@ impl Newcomer {
                 failures(round)
             ));
         }
-        // A member with data that `--initial-cluster` lacks has sent a hello since this round
-        // began. So a cluster exists, although no reply of this round shows it.
+        // A member that has data, and is not in `--initial-cluster`, has sent a hello during this
+        // round. So a cluster exists, although no reply of this round shows it.
         if let Some(name) = self.unlisted.keys().find(|name| !round.contains_key(*name)) {
             return Err(format!("{name} has data"));
         }
@@ -376,9 +377,9 @@ impl Newcomer {
 
 /// Returns the ID that `member add` has reserved for an empty member, and the plan to join with it.
 ///
-/// A member that lags may offer an ID that has been used since, so a single member's offer is not
-/// enough: the leader must offer the same ID. But adding a voter can cost the cluster its quorum,
-/// and with it the leader. So the ID is also taken if all other voters offer it.
+/// A member that lags may offer an ID that has been used in the meantime, so a single member's
+/// offer is not enough: the leader must offer the same ID. But adding a voter can cost the cluster
+/// its quorum, and with it the leader. So the ID is also taken if all other voters offer it.
 fn reserved_place(round: &Round) -> Option<(NodeId, Plan)> {
     let offers = || {
         round.values().flatten().filter_map(|reply| {

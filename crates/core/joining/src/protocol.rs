@@ -111,7 +111,7 @@ pub enum State {
         /// Whether it has `--archive-url`.
         has_archive: bool,
         /// Why it has failed to plan a new cluster or to start, for example because a restore
-        /// failed or its data is corrupt. Members that wait for it report this message.
+        /// failed or its data is corrupt. Members that wait for this process report the message.
         obstacle: Option<String>,
         /// If its data is corrupt: the last log index that a recovery from that data would keep.
         /// `None` if no recovery is possible.
@@ -258,7 +258,7 @@ impl Running {
         self.voters.iter().any(|voter| voter.has_url_in(&member.peer_urls))
     }
 
-    /// Whether this member knows of a promotion or a removal that `other` does not know of.
+    /// Whether this member knows of a new voter or a removal that `other` does not know of.
     pub(crate) fn is_ahead_of(&self, other: &Self) -> bool {
         // If this member has a voter that `other` lacks, there are two explanations: the voter was
         // promoted and `other` has missed it, or the voter was removed and this member has missed
@@ -345,8 +345,8 @@ pub enum Source {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct RestorePoint {
     /// The SHA-256 of the snapshot file to restore instead of the archive. A restore from a file
-    /// has no variant of its own in [`Source`]: replies include the plan, so etch 0.4 could then
-    /// not parse any reply from the restored cluster.
+    /// has no variant of its own in [`Source`]: replies include the plan, so a new variant would
+    /// keep etch 0.4 from parsing any reply from the restored cluster.
     pub snapshot: Option<[u8; 32]>,
     /// Which of the cluster histories in the archive is restored; empty for a snapshot file.
     pub history: String,

@@ -63,8 +63,8 @@ pub enum Ending {
     /// It stores which members have data that conflicts with its own. Then it restarts, and waits
     /// until the conflict is resolved.
     Conflict(Conflict),
-    /// Its data is a copy: another process at this URL has the same member ID. It only waits until
-    /// the operator restarts it.
+    /// Its data is a copy: another process at this URL has the same member ID. This member does
+    /// nothing more until the operator restarts it.
     Copy(String),
 }
 
@@ -87,7 +87,7 @@ pub struct Resident {
     /// member had shown to the operator.
     accepted_offer: Option<Offer>,
     /// Members that `--initial-cluster` lacks, and to which the next round sends a hello too.
-    /// Mostly they have sent a hello themselves since the last round.
+    /// Most of them are here because they have sent a hello after the previous round began.
     unlisted: Listed,
 }
 
@@ -143,8 +143,8 @@ impl Resident {
     }
 
     /// Whether a member that has a leader must still send hellos, to look for members with
-    /// conflicting data. It must while a member from `--initial-cluster` is not among the
-    /// `connected` members, and after a member outside that list has sent a hello.
+    /// conflicting data. It must send them as long as a member from `--initial-cluster` is not
+    /// among the `connected` members, and after a member outside that list has sent a hello.
     #[must_use]
     pub fn has_doubts(&self, membership: &Membership, connected: &[NodeId]) -> bool {
         let peers = || connected.iter().filter_map(|id| membership.members.get(id));
@@ -160,7 +160,8 @@ impl Resident {
     }
 
     /// Whether a responder knows a later membership although this member has a leader. This member
-    /// may just lag, so the caller must try a linearizable read before [`Resident::diagnose`].
+    /// may merely be lagging, so the caller must try a linearizable read before
+    /// [`Resident::diagnose`].
     #[must_use]
     pub fn seems_behind(&self, local: &Running, round: &Round) -> bool {
         local.leader.is_some() && self.survey(local, round).ahead().next().is_some()

@@ -47,9 +47,10 @@ impl<'a> Survey<'a> {
     /// of this member's writes. This member's own cluster must be unable to serve.
     pub(crate) fn is_superseded(&self) -> bool {
         // Suppose that an operator rehearses a move to new machines with copies of the data, and
-        // later replaces one of the copies with the final data. This member then has moved data,
-        // and runs at the address of a voter of the rehearsal's cluster. It must not give up its
-        // data for that cluster, because the operator means to use the final data.
+        // later replaces one of the copies with the final data. This member's data then comes from
+        // other addresses, and the member runs at the address of a voter of the rehearsal's
+        // cluster. It must not give up its data for that cluster, because the operator means to use
+        // the final data.
         let is_replacement = |other: &Running| self.is_moved() && other.has_voter_at(self.own);
         // If a third cluster competes too, the operator may yet keep the third cluster and discard
         // `other`, and with it the copy of this member's writes. So this member keeps its data.
@@ -125,8 +126,8 @@ impl<'a> Survey<'a> {
 
         // The logs can prove a fork in two ways. First, this member has committed an entry in a
         // later term than `other`, and still lacks a membership change that `other` has. Second,
-        // the positions at which the log of `other` skips terms (its `TermJumps`) show that this
-        // log cannot contain this member's last committed entry.
+        // the positions at which the log of `other` skips terms (its `TermJumps`) show that the log
+        // of `other` cannot contain this member's last committed entry.
         let contradicts = |other: &Running| {
             // A committed term of 0 means unknown, and proves nothing.
             let is_local_later = (1..local.committed_term.0).contains(&other.committed_term.0);
@@ -199,7 +200,7 @@ impl<'a> Survey<'a> {
         2 * voters.iter().filter(is_rival).count() < voters.len()
     }
 
-    /// Returns the members of other clusters that compete with this member's.
+    /// Returns the members of other clusters that compete with this member's cluster.
     ///
     /// A member that is kept out of its cluster by a [`Fence`] does not compete: it has already
     /// lost a conflict, or its data was put at its address by mistake. The exception is a member
@@ -228,9 +229,9 @@ impl<'a> Survey<'a> {
             (false, true) => Ordering::Less,
             (true, true) => {
                 // Both sides have a leader, or can elect one. A side wins if it was made from the
-                // other side and has served at its addresses. Otherwise the side with a majority of
-                // the members in `--initial-cluster` wins. The two sides may have different lists
-                // in that flag, so each side may have a majority of its own list.
+                // other side and has served at the other side's addresses. Otherwise the side with
+                // a majority of the members in `--initial-cluster` wins. The two sides may have
+                // different lists in that flag, so each side may have a majority of its own list.
                 let strength = |side: &Running, rival: &Running| {
                     let has_most = self.is_majority(|state| state.shares_history(side));
                     (has_replaced(side, rival), has_most)
@@ -246,8 +247,8 @@ impl<'a> Survey<'a> {
                 // with outdated data.
                 //
                 // A majority does not win against moved data of the cluster from which it was made
-                // (the only rival with a `fence` that gets here). The majority may be left from the
-                // rehearsal of a move, and the moved data may be the final data.
+                // (the only rival with a `fence` that gets here). The majority may be left over
+                // from the rehearsal of a move, and the moved data may be the final data.
                 let strength = |side: &Running, rival: &Running| {
                     let covers_all = self.side(rival).all(|member| self.covers(side, member));
                     let has_most = self.is_majority(|state| state.shares_history(side));
@@ -285,9 +286,10 @@ impl<'a> Survey<'a> {
     }
 
     /// Whether the recorded conflict with the member `name` continues. It ends when that member's
-    /// data no longer conflicts, or when `--initial-cluster` no longer names that member. It also
-    /// ends when this member's cluster takes precedence, provided that another member of this
-    /// cluster responds and is not kept out by a [`Fence`].
+    /// data no longer conflicts. If `--initial-cluster` does not name that member, the conflict
+    /// ends when the member is silent or belongs to an unrelated cluster. The conflict also ends
+    /// when this member's cluster takes precedence, provided that another member of this cluster
+    /// responds and is not kept out by a [`Fence`].
     fn is_still_rival(&self, name: &str) -> bool {
         // If the rival does not respond, the conflict continues, unless the operator has dropped
         // the rival from `--initial-cluster`.
@@ -317,7 +319,7 @@ fn is_restored_later(new: &Running, old: &Running) -> bool {
     new.is_made_from(old) || (is_unused && !old.is_made_from(new))
 }
 
-/// Whether `new` was made from `old`, and has served at the address of one of its voters.
+/// Whether `new` was made from `old`, and has served at the address of one of the voters of `old`.
 fn has_replaced(new: &Running, old: &Running) -> bool {
     new.is_made_from(old)
         && new.is_established

@@ -56,7 +56,7 @@ pub(crate) enum Situation {
     /// that address.
     Moved,
     /// A quorum of the cluster's current voters responds, and this member's data is so old that it
-    /// knows none of them as a voter.
+    /// knows none of those responders as a voter.
     Outgrown,
     /// It is too early to tell. Holds the member that may have other data, if that is known.
     Listening(Option<String>),
@@ -99,11 +99,11 @@ impl Situation {
             return Self::Superseded;
         }
 
-        // If another process has this member's ID, the data is a copy. That ends the start only if
+        // If another process has this member's ID, the data is a copy. The start is aborted only if
         // the addresses in the flags match the data. A copy at a new address may be part of a
         // recovery drill, while the original keeps running. So that copy is classified as `Moved`
-        // below. The operator can then make a new cluster from it, because a moved member can
-        // follow `--recover-from`.
+        // below. The operator can then make a new cluster from it, because a moved member can obey
+        // `--recover-from`.
         if let (Occupant::Original(url), Address::Known) = (occupant, address) {
             return Self::Copy(url.clone());
         }
@@ -171,8 +171,8 @@ fn is_just_restored(Findings { survey, is_planned, .. }: &Findings<'_>) -> bool 
 }
 
 /// Whether the cluster has replaced the voters that this member's data knows: a quorum of the
-/// current voters responds, and the data has none of them as a voter. Raft would count votes by the
-/// old membership, and so could elect a second leader.
+/// current voters responds, and the data has none of those responders as a voter. Raft would count
+/// votes by the old membership, and so could elect a second leader.
 fn is_outgrown(survey: &Survey<'_>) -> bool {
     let ahead = || survey.ahead().map(|(reply, _)| reply);
     ahead().all(|reply| !survey.local.has_voter(reply.from.id))
@@ -200,7 +200,8 @@ fn listening(Findings { survey, members, waited, .. }: &Findings<'_>) -> Option<
         _ => members.iter().all(|member| member.name != **name && !member.has_url_in(urls)),
     };
 
-    // There is no need to wait if a responder has a leader, and counts this member as a voter.
+    // There is no need to wait for these members if a responder has a leader, and counts this
+    // member as a voter.
     let is_led =
         survey.active().any(|(_, state)| state.leader.is_some() && state.has_voter(own.id));
     if !is_led

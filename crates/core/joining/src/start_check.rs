@@ -17,8 +17,8 @@ use crate::situation::{self, Findings, LISTEN_TIME, Situation};
 use crate::source_log::SourceLog;
 
 /// A member whose data comes from other addresses queries those addresses only once in this many
-/// rounds, or about every 5 s. The addresses may belong to a cluster in production, which logs each
-/// connection that it rejects.
+/// rounds, which is roughly every 5 s. The addresses may belong to a cluster in production, which
+/// logs each connection that it rejects.
 const LOOKUP_ROUNDS: u64 = 16;
 
 /// What a member's files say about its cluster.
@@ -62,7 +62,7 @@ pub struct StartCheck {
     address: Address,
     /// The number of finished rounds.
     rounds: u64,
-    /// Why it had to wait after the last round.
+    /// Why this member had to wait after the most recent round.
     reason: Option<String>,
 }
 

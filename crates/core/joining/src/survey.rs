@@ -31,7 +31,8 @@ impl<'a> Survey<'a> {
                 claims_this || !state.is_sender_unlisted || self.local.has_voter_at(&reply.from)
             } else {
                 // A responder that this member's `--initial-cluster` lacks counts only if it claims
-                // this member. If this member's data was moved or swapped, it never counts.
+                // this member. If this member's data was moved or swapped, such a responder never
+                // counts.
                 claims_this && !self.is_moved()
             };
             counts.then_some((reply, state))

@@ -22,7 +22,8 @@ use types::LeaseId;
 use crate::deadlines::Deadlines;
 use crate::table::Table;
 
-/// A log entry clears (deletes) the checkpoint of a lease by giving this as its remaining seconds.
+/// A log entry clears (deletes) the checkpoint of a lease by giving this value as the lease's
+/// remaining seconds.
 const CLEARED_SECONDS: i64 = 0;
 /// Maximum number of leases in one log entry.
 const BATCH_LEASES: usize = 1_024;
@@ -38,10 +39,10 @@ const BURST_GAP_MS: u64 = 1_000;
 /// checkpoints of leases that were not renewed yet, so that their renewals need not wait. If those
 /// leases are not renewed after all, they get new checkpoints at their next scheduled time.
 const BURST_ENTRIES_MIN: u32 = 8;
-/// The first checkpoint is due after the TTL divided by this. Clients renew after a third of the
-/// TTL, so a lease with a healthy client normally gets no checkpoint.
+/// The time until a lease's first checkpoint is its TTL divided by this number. Clients renew after
+/// a third of the TTL, so a lease with a healthy client normally gets no checkpoint.
 const FIRST_DIVISOR: i64 = 2;
-/// Each further checkpoint is due after the TTL divided by this.
+/// The time until each further checkpoint is the TTL divided by this number.
 const FURTHER_DIVISOR: i64 = 10;
 /// The shortest time until a lease's next checkpoint.
 const INTERVAL_MIN_SECONDS: i64 = 5;
@@ -61,7 +62,9 @@ pub struct Checkpoints {
     /// The leases that have a checkpoint in the log, or in a batch that is not committed yet.
     recorded: BTreeSet<LeaseId>,
     /// The leases that this member has loaded from a database, which by default stores no
-    /// checkpoints. Other members may still have a checkpoint of these leases in memory.
+    /// checkpoints. Other members may still have a checkpoint of these leases in memory. The set
+    /// also has the leases whose checkpoint this member has dropped, but Go's etcd would still
+    /// obey.
     forgotten: BTreeSet<LeaseId>,
     /// The leases whose renewal waits until their checkpoint is cleared.
     awaited: BTreeSet<LeaseId>,
@@ -73,8 +76,8 @@ pub struct Checkpoints {
 
 impl Checkpoints {
     /// Schedules the checkpoints for a new term, whose clock starts at 0. `forgotten` lists the
-    /// leases that this member has loaded from a database. Other members may have checkpoints of
-    /// these leases that the database lacked.
+    /// leases that this member has loaded from a database. For these leases, other members may have
+    /// checkpoints that the database lacked.
     #[must_use]
     pub fn new(table: &Table, forgotten: BTreeSet<LeaseId>) -> Self {
         let mut checkpoints = Self { forgotten, ..Self::default() };
@@ -208,7 +211,7 @@ impl Checkpoints {
             if let Some(remaining @ 1..) = deadlines.remaining_seconds(now_ms, id) {
                 // If a renewal were confirmed while this checkpoint is on its way through the log,
                 // the next leader would apply the checkpoint and expire the lease early. So the
-                // checkpoint is treated as recorded from now on, not from its commit.
+                // lease is added to `recorded` now, and not when the checkpoint is committed.
                 self.recorded(id);
                 // Rounding up ensures that the next leader does not expire the lease early.
                 batch.push((id, remaining.saturating_add(1)));

@@ -22,7 +22,7 @@ use crate::table::{Lease, Table};
 /// The milliseconds after which the revocation of an expired lease is retried: if the lease still
 /// exists this long after [`Deadlines::due`] has returned it, `due` returns it again.
 pub const RETRY_MS: u64 = 3_000;
-/// A new leader restarts the TTLs of leases at the same moment, so many leases could expire
+/// A new leader restarts the leases' TTLs all at the same moment, so many leases could expire
 /// together. If there are at least this many leases, the leader spreads their deadlines over time.
 const SPREAD_FROM_LEASES: usize = 1_000;
 /// Number of leases that expire per second after a new leader has spread the deadlines. This is
@@ -171,7 +171,8 @@ impl Deadlines {
         due
     }
 
-    /// The first time at which [`Deadlines::due`] returns a lease, if there is any.
+    /// The earliest time at which [`Deadlines::due`] returns a lease; `None` if there are no
+    /// leases.
     #[must_use]
     pub fn next_due_ms(&self) -> Option<u64> {
         self.agenda.first().map(|(look_ms, _)| *look_ms)
@@ -211,7 +212,7 @@ fn after(start_ms: u64, seconds: i64) -> u64 {
     start_ms.saturating_add(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000))
 }
 
-/// Computes by how many milliseconds to delay each lease's deadline, so that only about
+/// Computes by how many milliseconds to delay each lease's deadline, so that no more than roughly
 /// [`SPREAD_PER_SECOND`] leases expire in one second. Leases without a delay are omitted. The
 /// formula is etcd's, but in milliseconds.
 fn spread(table: &Table) -> BTreeMap<LeaseId, u64> {

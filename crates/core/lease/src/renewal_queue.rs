@@ -13,8 +13,8 @@ use types::{LeaseId, Revision};
 
 use crate::deadlines::Renewal;
 
-/// Maximum number of renewals in a [`RenewalQueue`]. While the queue is full, the server reads no
-/// further renewals from the client's stream.
+/// Maximum number of entries in a [`RenewalQueue`]; merged renewals share one entry. While the
+/// queue is full, the server reads no further renewals from the client's stream.
 pub const RENEWALS_MAX: usize = 1_024;
 /// How long a renewal that has no result yet may delay the responses to later renewals, in
 /// milliseconds. A client gives up on a lease whose renewals get no response, so one stuck renewal

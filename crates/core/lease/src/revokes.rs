@@ -42,8 +42,8 @@ impl Revokes {
         Self::default()
     }
 
-    /// Fills the queue with expired leases. Must be called at most [`CHECK_INTERVAL_MS`] after the
-    /// time that [`Deadlines::next_due_ms`] returns.
+    /// Fills the queue with expired leases. Must be called no later than [`CHECK_INTERVAL_MS`]
+    /// after the time that [`Deadlines::next_due_ms`] returns.
     pub fn check(&mut self, now_ms: u64, deadlines: &mut Deadlines) {
         let waiting: BTreeSet<LeaseId> = self.queued.iter().copied().collect();
         let room = QUEUED_MAX.saturating_sub(waiting.len());

@@ -8,9 +8,9 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::table::Table;
 
-/// A shared handle to a [`Table`]. Permission checks read the keys of a lease, and must not wait
+/// A shared handle to a [`Table`]. A permission check reads the keys of a lease, and must not wait
 /// for a log entry that takes seconds to apply. So the table has a lock of its own, which the state
-/// machine holds for one change at a time, never while it applies a whole entry.
+/// machine holds for one change at a time, never for the duration of a whole entry.
 #[derive(Clone, Debug)]
 pub struct SharedTable(Arc<RwLock<Table>>);
 

@@ -37,8 +37,8 @@ impl Lease {
     }
 
     /// Whether the last checkpoint has the form that Go's etcd and etch 0.5 obey. Those releases
-    /// keep a checkpoint until an entry clears it, so this stays true after this member has dropped
-    /// the checkpoint's time.
+    /// keep a checkpoint until an entry clears it, so the result stays `true` after this member has
+    /// dropped the checkpoint's time.
     #[must_use]
     pub fn has_visible_checkpoint(&self) -> bool {
         self.is_checkpoint_visible
@@ -50,7 +50,7 @@ impl Lease {
 pub struct Table {
     leases: BTreeMap<LeaseId, Lease>,
     /// The key ranges of large deletes that are not finished. The keys in these ranges are deleted,
-    /// but may not be detached from their leases yet, so [`Table::keys`] omits them.
+    /// but might still be attached to their leases, so [`Table::keys`] omits them.
     hidden: RangeSet,
     /// The keys in the `hidden` ranges that were put and attached again after the delete. These
     /// keys exist, so [`Table::keys`] returns them.
@@ -161,10 +161,10 @@ impl Table {
 
     /// Records that a term has begun, and drops the checkpoints from before the previous term.
     ///
-    /// The previous leader may not have known such a checkpoint, because it runs another release or
-    /// was restarted. It has then renewed the lease without clearing the checkpoint, and continuing
-    /// from the recorded time would expire a live lease. An etch leader that does know a checkpoint
-    /// writes it again at the start of its term.
+    /// The previous leader might not have known such a checkpoint, because it runs another release
+    /// or was restarted. That leader may then have renewed the lease without clearing the
+    /// checkpoint, and continuing from the recorded time would expire a live lease. An etch leader
+    /// that does know a checkpoint writes it again at the start of its term.
     pub fn term_began(&mut self) {
         for lease in self.leases.values_mut() {
             if lease.is_checkpoint_inherited {
@@ -211,7 +211,7 @@ impl Table {
         self.hidden.add(ranges);
     }
 
-    /// Undoes [`Table::hide`]. Call it once the large deletes have detached all their keys.
+    /// Undoes [`Table::hide`]. Call this after the large deletes have detached all their keys.
     pub fn stop_hiding(&mut self) {
         self.hidden = RangeSet::default();
         self.recreated.clear();

@@ -67,7 +67,8 @@ pub fn new_cluster(members: &[Member]) -> (Vec<Entry>, HardState) {
     };
     let entries: Vec<Entry> = (1..).zip(&members).map(entry).collect();
 
-    // All initial members write the same entries, so they count as committed without replication.
+    // All initial members write the same entries, so the entries count as committed without
+    // replication.
     let commit = entries.len() as u64;
     (entries, HardState { term: Term::BOOTSTRAP.0, vote: 0, commit })
 }

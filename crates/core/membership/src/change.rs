@@ -31,6 +31,6 @@ pub enum Change {
         /// The learner flag in the log entry.
         is_learner: bool,
     },
-    /// No change, because the entry contains no member.
+    /// No change, because the entry has the member ID 0, which stands for "no member".
     None,
 }

@@ -92,7 +92,8 @@ impl Release {
         self.go_minor().unwrap_or(ClusterVersion::NEWEST) >= cluster
     }
 
-    /// Whether this release can apply all entries that this binary may write.
+    /// Whether this release can apply all entries that this binary may write. The result is always
+    /// `false` for Go etcd.
     #[must_use]
     pub fn can_apply_all(self) -> bool {
         self.go_minor().is_none() && Kind::are_all_known_to(self)

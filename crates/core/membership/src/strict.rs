@@ -16,7 +16,7 @@ use crate::Membership;
 
 /// How long a peer must have been connected to count as healthy, in milliseconds.
 pub const HEALTH_INTERVAL_MS: u64 = 5_000;
-/// The part of the leader's log that a learner must have before it can be promoted, in tenths.
+/// The fraction of the leader's log that a learner must have before it can be promoted, in tenths.
 const LEARNER_READY_TENTHS: u128 = 9;
 
 /// The peer connections of the *proposer*, the member that is about to propose a membership change.
@@ -26,14 +26,15 @@ pub struct Connections {
     /// ID of the proposer, which counts as connected to itself.
     pub local: NodeId,
     /// For each connected peer, the time since which it has been connected without interruption.
-    /// Disconnected peers are missing.
+    /// Disconnected peers have no entry.
     pub active_since_ms: BTreeMap<NodeId, u64>,
     /// The current time.
     pub now_ms: u64,
 }
 
 impl Connections {
-    /// Whether a member has been connected for longer than [`HEALTH_INTERVAL_MS`].
+    /// Whether a member is the proposer, or has been connected for longer than
+    /// [`HEALTH_INTERVAL_MS`].
     fn is_connected(&self, id: NodeId) -> bool {
         let long_enough = |since: &u64| since.saturating_add(HEALTH_INTERVAL_MS) < self.now_ms;
         id == self.local || self.active_since_ms.get(&id).is_some_and(long_enough)
@@ -71,7 +72,7 @@ impl Membership {
         let (voters, started) = self.count_voters(None);
 
         // A new voter counts towards the quorum before it has started, so the started voters must
-        // form the new quorum alone. The exception is a cluster of one member, which could
+        // form the new quorum alone. The exception is a cluster with a single voter, which could
         // otherwise never grow.
         let is_single_member = started == 1 && voters == 1;
         if !is_learner && !is_single_member && started < quorum(voters + 1) {

@@ -83,8 +83,8 @@ pub fn attributes_owner(path: &str) -> Option<NodeId> {
 }
 
 /// Returns the writes to the v2 tree for a membership change. `after` is the membership after the
-/// change. It always contains a promoted or updated member, because [`Membership::validate`]
-/// refuses these changes for an unknown ID.
+/// change. If the change promotes or updates a member, `after` always contains that member, because
+/// [`Membership::validate`] refuses these changes for an unknown ID.
 #[must_use]
 pub fn writes(change: &Change, after: &Membership) -> Vec<V2Write> {
     match change {

@@ -54,8 +54,8 @@ pub(super) fn start(options: &Options, recovered: Recovered) -> Result<Driver, S
     })
 }
 
-/// Index of the last committed configuration change, or of the snapshot if there is none. Once this
-/// index is applied, the member has the latest committed configuration in its log.
+/// Index of the last committed configuration change, or of the snapshot if there is none. After
+/// this index is applied, the member uses the newest configuration that its log shows as committed.
 fn last_committed_change(recovered: &Recovered, commit: LogIndex) -> LogIndex {
     let changes =
         recovered.entries.iter().rev().filter(|entry| {
@@ -93,8 +93,8 @@ fn effective_hard_state(recovered: &Recovered) -> Result<HardState, StartError> 
     let last = entries.last().map_or(snapshot.index, |entry| entry.index);
     let last_term = entries.last().map_or(snapshot.term, |entry| entry.term);
 
-    // An entry is durable in the WAL before the backend stores its changes, so a shorter log has
-    // lost writes.
+    // An entry is durable in the WAL before the backend stores its changes, so a log that ends
+    // below the backend's consistent index has lost writes.
     if last < consistent_index.0 {
         return Err(StartError::LogEndsBelowConsistentIndex {
             last: LogIndex(last),

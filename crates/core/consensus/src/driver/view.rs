@@ -69,7 +69,7 @@ impl Driver {
         (self.node.leads() && self.node.is_sole_voter()).then(|| self.node.term())
     }
 
-    /// Returns whether there are other members, voters or learners.
+    /// Returns whether the cluster has any other member, whether voter or learner.
     #[must_use]
     pub fn has_peers(&self) -> bool {
         self.node.peers().next().is_some()

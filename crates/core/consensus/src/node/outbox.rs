@@ -1,7 +1,7 @@
 //! Changes to the messages that raft-rs has queued for the next `Ready`.
 //!
-//! Assumes that raft-rs only appends to this queue between two `Ready`s, and does not change queued
-//! messages (`batch_append` is off).
+//! Assumes that, between two `Ready`s, raft-rs does nothing to this queue but append to it, and
+//! does not change queued messages (`batch_append` is off).
 
 use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
