@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use types::{RevKey, Revision};
 
 /// Number of changes in one block of the list. Adding or removing a change moves at most one block
-/// in memory, which is 16 KiB.
+/// (16 KiB) in memory.
 const BLOCK: usize = 1024;
 
 /// One put or delete of a key.

@@ -58,8 +58,9 @@ impl Store {
     /// last passed to [`Store::compact`], that revision is used instead.
     pub fn compact_step(&mut self, rows: &[(RevKey, bool, Bytes)], at: Revision) -> Vec<Op> {
         let at = at.min(self.compacted_revision);
-        // A read that runs in steps at a revision before `at` may need the rows deleted below.
-        // Raising `trimmed_revision` makes its next step fail instead of returning too few keys.
+        // A read that runs in steps at a revision before `at` may need the rows that this call
+        // deletes. Raising `trimmed_revision` makes the read's next step fail instead of returning
+        // too few keys.
         self.trimmed_revision = self.trimmed_revision.max(at);
 
         let due = rows.iter().filter(|(revision, ..)| revision.main <= at);
@@ -101,9 +102,9 @@ impl Store {
     /// current revision, although only a compaction after the next write can delete the tombstone.
     #[must_use]
     pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
-        // The index lacks the row if a compaction has deleted it since the caller read it. It also
-        // lacks the rows without a key that `--bump-revision` writes. For those rows the result is
-        // always `None`, even if a compaction would delete them.
+        // The index lacks the row if a compaction deleted the row after the caller read it. The
+        // index also lacks the rows without a key that `--bump-revision` writes. For those rows the
+        // result is always `None`, even if a compaction would delete them.
         let entry = self.index.get(key)?;
         let position = entry.newest_at(revision.main)?;
         let change = entry.change(position);

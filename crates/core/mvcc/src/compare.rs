@@ -1,4 +1,5 @@
-//! Evaluates the conditions ("compares") of a transaction against the store before the transaction.
+//! Evaluates the conditions ("compares") of a transaction against the state that the store had
+//! before the transaction.
 //!
 //! Owns:       nothing.
 //! Uses:       `store`, `kv`; `History` for values that are not in memory.

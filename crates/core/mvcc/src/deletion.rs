@@ -152,8 +152,8 @@ impl Store {
         total
     }
 
-    /// Like [`Store::defer_range`], for the keys of a lease, which must be live. `next` is the
-    /// revision of the first tombstone.
+    /// Like [`Store::defer_range`], for the keys of a lease. All of `keys` must be live. `next` is
+    /// the revision of the first tombstone.
     pub(crate) fn defer_keys(&mut self, keys: BTreeSet<Bytes>, next: RevKey) {
         let count = keys.len();
         let keys = Keys::List(List::new(keys));
@@ -282,8 +282,8 @@ impl Store {
         let key = Bytes::copy_from_slice(key);
         let Part { keys, next, count } = part;
 
-        // The tombstone must get the same sub revision as in a single-step delete, which follows
-        // from the number of keys before it.
+        // The tombstone must get the same sub revision as in a single-step delete. That sub
+        // revision follows from the number of keys before `key`.
         let before = match keys {
             Keys::List(mut list) => {
                 let before = list.take_key(key.clone());
@@ -316,7 +316,7 @@ fn copy_key(entry: &KeyEntry) -> Bytes {
     Bytes::copy_from_slice(entry.key())
 }
 
-/// Returns the revision that comes `changes` after `revision` in the same request.
+/// Returns the revision that comes `changes` sub revisions after `revision` in the same request.
 fn skip(revision: RevKey, changes: usize) -> RevKey {
     RevKey::new(revision.main, revision.sub.saturating_add_unsigned(changes as u64))
 }

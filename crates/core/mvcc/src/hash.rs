@@ -8,6 +8,7 @@
 //! Never:      includes rows that another member may already have deleted.
 //! Invariants: members that applied the same entries return the same hash for the same revision and
 //!             compacted revision, whatever their version and the progress of their compactions.
+//!             The exception is an ambiguous hash from Go's etcd.
 //! Source:     internals/peer-protocol.md.
 
 use std::ops::{Bound, ControlFlow};
@@ -261,7 +262,7 @@ impl HashPlan {
     /// etch does not copy this behaviour; see [`HashReply::may_be_ambiguous`].
     fn covers(&mut self, revision: RevKey) -> bool {
         // Rows ascend, and `keep` is sorted in descending order. The loop removes the revisions
-        // that the scan has passed, so that the last one is the next row to keep.
+        // that the scan has passed, so that the last element of `keep` is the next listed row.
         while self.keep.pop_if(|kept| *kept < revision).is_some() {}
         revision.main > self.compacted || self.keep.last() == Some(&revision)
     }

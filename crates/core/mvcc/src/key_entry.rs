@@ -105,7 +105,7 @@ impl KeyEntry {
         Self::Chain(Box::new(chain))
     }
 
-    /// Creates an entry for a key of which a compaction has left only a tombstone.
+    /// Creates an entry whose only change is a tombstone.
     pub(crate) fn with_tombstone(key: &[u8], revision: RevKey) -> Self {
         let changes = Changes::one(Change::new(revision, Kind::Tombstone));
         let key = Some(Box::from(key));
@@ -205,9 +205,9 @@ impl KeyEntry {
         // version at `position` is the latest version minus the number of later puts, which saves a
         // walk through the changes.
         //
-        // To rule out a delete after `position`, the code checks that the current key was created
-        // at a revision before the put at `position`. An equal revision is no proof, because one
-        // transaction can put a key, delete it and put it again.
+        // To rule out a delete after `position`, the code checks that the key's current generation
+        // began at a revision before the put at `position`. An equal revision is no proof, because
+        // one transaction can put a key, delete it and put it again.
         let later_puts = self.len() - 1 - position;
         if let Some(view) = self.latest().map(Latest::without_value)
             && (later_puts == 0 || view.create_revision < self.change(position).main)
@@ -303,8 +303,8 @@ impl KeyEntry {
         (!change.is_tombstone() || change.main == at).then(|| change.revision())
     }
 
-    /// Removes all changes up to the revision `through`. Returns `false` and does nothing if no
-    /// change would be left; the caller must then remove the entry.
+    /// Removes all changes up to and including the revision `through`. Returns `false` and does
+    /// nothing if no change would be left; the caller must then remove the entry.
     pub(crate) fn forget(&mut self, through: RevKey) -> bool {
         if self.last().revision() <= through {
             return false;
@@ -420,7 +420,7 @@ impl Chain {
         }
 
         // The change is a delete, the new pair does not begin with the key, or the chain has a copy
-        // of the key that it may no longer need.
+        // of the key that might now be unnecessary.
         let key = Box::from(self.key());
         self.set_latest(&key, latest);
     }

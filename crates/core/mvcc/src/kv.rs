@@ -37,7 +37,7 @@ pub struct KvView<'a> {
     pub create_revision: Revision,
     /// The main revision of the last put.
     pub mod_revision: Revision,
-    /// The number of puts since the creation.
+    /// The number of puts since the key was created, including the put that created it.
     pub version: i64,
     /// User value.
     pub value: &'a [u8],

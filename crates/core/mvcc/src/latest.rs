@@ -85,11 +85,11 @@ impl Latest {
     }
 
     /// Builds the stub for the `KeyValue` message `row`, which the database stores at `revision`. A
-    /// stub has all fields except the value, behind a header of [`STUB_HEAD_BYTES`].
+    /// stub has all fields except the value, and begins with a header of [`STUB_HEAD_BYTES`].
     ///
-    /// Returns `None` if the value is no longer than that header, because the stub would save no
-    /// memory. The exception is a memory limit (`memory_bytes`) below the size of the header, such
-    /// as zero: every value that is not empty is then replaced.
+    /// Returns `None` if the value is at most as long as that header, because the stub would save
+    /// no memory. The exception is a memory limit (`memory_bytes`) below the size of the header,
+    /// such as zero: every value that is not empty is then replaced.
     ///
     /// Also returns `None` if a stub could not describe the row. A stub finds its row by the pair's
     /// `mod_revision`, which must therefore equal `revision.main`. And the header has only 32 bits

@@ -10,11 +10,11 @@ const SMALL_RESERVE_DIVISOR: usize = 4;
 /// The limits of one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The memory budget for the current `KeyValue` messages of all keys, in bytes. While they take
-    /// more than this, newly written values are kept only in the database.
+    /// The memory budget for the current `KeyValue` messages of all keys, in bytes. As long as the
+    /// messages take more than this, newly written values are kept only in the database.
     pub memory_bytes: usize,
-    /// A request that deletes more keys than this is carried out in steps of this many keys; see
-    /// [`Store::delete_step`](crate::Store::delete_step).
+    /// A request that deletes more keys than this is normally carried out in steps of this many
+    /// keys; see [`Store::delete_step`](crate::Store::delete_step).
     ///
     /// The same number limits, roughly, how many keys the range operations of a writing transaction
     /// visit in total while the transaction is applied. The remaining keys are [read

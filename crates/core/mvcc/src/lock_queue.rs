@@ -10,8 +10,8 @@ use types::{KeyRange, Revision};
 use crate::kv::{KvView, Pair};
 use crate::watch::WatchSpec;
 
-/// The position of a *contender* (a client that wants a lock or stands in an election) in the wait
-/// queue. Each contender has one key in the queue, and the oldest key wins.
+/// The position of a *contender* (a client that wants a lock or is a candidate in an election) in
+/// the wait queue. Each contender has one key in the queue, and the oldest key wins.
 #[derive(Debug)]
 pub enum Place {
     /// The contender's key is the oldest, so the contender holds the lock or leads the election.

@@ -95,7 +95,7 @@ enum Shape {
     /// superseded put with a lease, whose lease ID must be read from the database.
     Keys,
     /// For a caller that ignores values. Like `Keys`, but a pair that is in memory is returned with
-    /// its value, because removing the value would take a copy.
+    /// its value, because removing the value would require copying the pair.
     Fields,
     /// Like `Keys`, but the values are read for sorting and then removed.
     KeysByValue,
@@ -123,7 +123,7 @@ struct Item {
 }
 
 impl Store {
-    /// Answers a range request in a single step, with any amount of memory.
+    /// Answers a range request in a single step, without a limit on memory.
     ///
     /// # Errors
     ///
@@ -411,8 +411,8 @@ impl RangeCursor {
     }
 
     /// Removes the next chunk of collected pairs from the cursor, and returns it in key order. The
-    /// chunk ends as soon as its size reaches `bytes_max`, so its last pair may exceed that limit.
-    /// Must be used only for ranges without a sort.
+    /// chunk ends as soon as its size reaches `bytes_max`, so its last pair may take the size
+    /// beyond that limit. Must be used only for ranges without a sort.
     ///
     /// # Errors
     ///

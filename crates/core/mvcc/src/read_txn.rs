@@ -90,7 +90,7 @@ impl Store {
 
         // The store may change before the compares have selected a branch, but the whole
         // transaction must read one revision. So the cursors of both branches are created now,
-        // which validates and fixes the revision that each cursor reads.
+        // which validates and pins the revision that each cursor reads.
         let success = self.plan(&request.success);
         let failure = self.plan(&request.failure);
         let planned = success.iter().chain(&failure).flatten();
@@ -112,8 +112,8 @@ impl Store {
             let request = op.request.as_ref()?;
             let range = range_of(op)?;
 
-            // `cursor_at` checks the revision too, but takes every negative revision for the
-            // current one. In a transaction, a negative revision that is below the compacted
+            // `cursor_at` checks the revision too, but treats every negative revision as the
+            // current revision. In a transaction, a negative revision that is below the compacted
             // revision must fail instead, as it does in `Store::txn`.
             let checked = self.check_range_op(request);
             Some(checked.and_then(|()| self.cursor_at(range, self.current_revision)))

@@ -59,7 +59,8 @@ pub struct Restorer {
 pub struct Run {
     /// The revisions of the first and the last row.
     bounds: Option<(RevKey, RevKey)>,
-    /// The revisions of the rows without a key, which a restore with `--bump-revision` writes.
+    /// The revisions of the rows without a key, which come from restoring a snapshot with
+    /// `--bump-revision`.
     raises: Vec<RevKey>,
     /// Chunks that are already sorted by key, followed by unsorted entries.
     items: Vec<Item>,
@@ -245,7 +246,8 @@ impl Run {
 
         // If the pairs exceed the memory limit, the values of the first items are dropped. These
         // items come from older rows, so the newest values stay in memory. The loop also ends when
-        // no item is left: keys and other fields stay in memory, and may exceed the limit alone.
+        // it has handled every item: keys and other fields stay in memory, and can exceed the limit
+        // even without any values.
         while self.held_bytes > self.held_bytes_max
             && let Some(oldest) = self.items.get_mut(self.without_values)
         {
@@ -270,7 +272,7 @@ impl Run {
         }
     }
 
-    /// Sorts the items after the first `sorted`, and joins the entries of the same key.
+    /// Sorts the items from position `self.sorted` on, and joins the entries of the same key.
     fn sort_chunk(&mut self) {
         let mut chunk = match self.sorted {
             0 => std::mem::take(&mut self.items),

@@ -10,7 +10,7 @@ use crate::latest::Latest;
 use crate::store::Store;
 use crate::tree::Wanted;
 
-/// One change of a key that can still be read.
+/// A put or delete that can still be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyChange {
     /// The main revision of the change, which may be older than the last compaction.

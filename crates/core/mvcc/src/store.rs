@@ -18,7 +18,7 @@ use crate::latest::Latest;
 use crate::limits::Limits;
 use crate::tree::{Tree, Wanted};
 
-/// The revision of an empty store.
+/// The revision of a new store.
 const FIRST_REVISION: Revision = Revision(1);
 /// Stands for "no compaction yet" where a store keeps the revision of its last scheduled or
 /// finished compaction.

@@ -42,8 +42,9 @@ pub(crate) trait Entry {
     /// The key; must not change while the entry is in a tree.
     fn key(&self) -> &[u8];
 
-    /// Whether the entry counts as live. In the key index, these are the keys that are not deleted.
-    /// A key that a large delete has removed stays live here until its tombstone is written.
+    /// Whether the entry counts as live. In the key index, an entry is live if its key is not
+    /// deleted. A key that a large delete has removed stays live here until its tombstone is
+    /// written.
     fn is_live(&self) -> bool;
 
     /// The revision of the entry's last change.
@@ -346,7 +347,7 @@ fn is_small_pair<E, const MAX: usize>(children: &[Child<E>], left: usize) -> boo
     left.node.len() + right.node.len() <= MAX / 2
 }
 
-/// Moves all items of the child after `left` into `left`.
+/// Moves all items of the child at position `left + 1` into the child at position `left`.
 fn join<E>(children: &mut Vec<Child<E>>, left: usize) {
     let right = children.remove(left + 1);
     let left = &mut children[left];
@@ -390,8 +391,8 @@ pub(crate) fn common_len(left: &[u8], right: &[u8]) -> usize {
 }
 
 fn count<E: Entry>(entries: &[E]) -> Counts {
-    // `Entry` has no method for the revision that created or deleted an entry. `stable_since` may
-    // be too high, so the revision of the last change of any kind is used instead.
+    // `Entry` has no method for the revision that created or deleted an entry. `stable_since` is
+    // allowed to be too high, so the revision of the last change of any kind is used instead.
     let changed_at = entries.iter().map(Entry::changed_at).max().unwrap_or_default();
     Counts { all: entries.len(), live: count_live(entries), stable_since: changed_at, changed_at }
 }

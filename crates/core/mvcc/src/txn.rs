@@ -135,7 +135,7 @@ impl Store {
     /// # Errors
     ///
     /// Like [`Store::txn`]. The inner error says that the lease does not exist, or that the request
-    /// keeps the value or lease of a key that does not exist.
+    /// asks to keep the value or lease of a key that does not exist.
     pub fn put(
         &mut self,
         request: &PutRequest,

@@ -15,8 +15,8 @@
 //! etcd calls that unsynced. A watcher that is behind is *blocked* while its stream has no room for
 //! events.
 //!
-//! To save memory, a large delete may keep events only for the keys that were watched when it
-//! began. Its revision is then *narrowed*.
+//! To save memory, a large delete can discard the events of all keys that were not watched when the
+//! delete began. Its revision is then *narrowed*.
 //!
 //! Owns:       all watchers of a member, the last published revision, and the newest revisions in
 //!             memory.
@@ -203,10 +203,10 @@ impl Watchers {
 
     /// Whether a compaction at `at` must wait before it deletes rows.
     ///
-    /// A watcher can lack events only because this member has not delivered them yet, although its
-    /// client reads fast enough. The watcher has then [kept up](Backlog::has_kept_up), and must not
-    /// lose the events to a compaction. A slow client cannot prolong the wait: its watcher either
-    /// gets the events, or fills its stream and no longer counts as having kept up.
+    /// Even a watcher whose client reads fast enough can lack events, because this member has not
+    /// delivered them yet. The watcher has then [kept up](Backlog::has_kept_up), and must not lose
+    /// the events to a compaction. A slow client cannot prolong the wait: its watcher either gets
+    /// the events, or fills its stream and no longer counts as having kept up.
     #[must_use]
     pub fn hold_back(&self, at: Revision) -> bool {
         // Some revisions up to `at` have not been delivered to the synced watchers yet. `skip_to`
@@ -296,10 +296,11 @@ impl Watchers {
         while !self.remove_some(stream, usize::MAX) {}
     }
 
-    /// Removes up to `watchers_max` watchers of a stream, and the stream after its last one.
-    /// Returns whether the stream was removed.
+    /// Removes up to `watchers_max` watchers of a stream. If no watcher of the stream remains, also
+    /// removes the stream. Returns whether the stream was removed.
     pub fn remove_some(&mut self, stream: u64, watchers_max: usize) -> bool {
-        // A stream gets its entry with its first watcher, so it may never have had an entry.
+        // A stream gets its entry with its first watcher, so a stream that never had a watcher has
+        // no entry.
         let Some(of_stream) = self.streams.get(&stream) else { return true };
         let ids: Vec<i64> = of_stream.ids.iter().take(watchers_max).copied().collect();
         let is_last = ids.len() == of_stream.ids.len();
@@ -344,18 +345,20 @@ impl Watchers {
             }
         }
 
-        // If a large delete has kept only the events of some keys (see `narrow`), they must not be
-        // stored in `recent`. A watcher that caught up from them would miss the other events.
+        // If a large delete has kept only the events of some keys (see `narrow`), those events must
+        // not be stored in `recent`. A watcher that caught up from them would miss the other
+        // events.
         if narrowed.is_none() {
             self.remember(revision, events);
         }
     }
 
     /// Advances [`Watchers::published`] to `revision` without delivering events. The synced
-    /// watchers become unsynced, and read the skipped events from the database. Used after the
-    /// installation of a snapshot, and when too many events are waiting to be published.
+    /// watchers that start at or before `revision` become unsynced, and read the skipped events
+    /// from the database. Used after the installation of a snapshot, and when too many events are
+    /// waiting to be published.
     pub fn skip_to(&mut self, revision: Revision) {
-        // For example, an installed snapshot may contain no new change of a v3 key.
+        // For example, an installed snapshot might contain no new change of a v3 key.
         if revision <= self.published {
             return;
         }
@@ -502,8 +505,8 @@ impl Watchers {
             return;
         }
         // `publish` applies the watcher's filters only if the revision has several events. For a
-        // revision with a single event, they are applied here.
-        // `events` is empty if the filters have removed all events of a revision with several.
+        // revision with a single event, they are applied here. `events` is empty if the revision
+        // has several events and the filters have removed all those in the watcher's range.
         let is_wanted = events.first().is_some_and(|event| watcher.spec.wants(event.kind));
         if !is_wanted {
             return;
@@ -528,7 +531,7 @@ impl Watchers {
             watcher.has_kept_up = true;
 
             // `progress_of` must know whether all watchers of the stream are synced, and whether
-            // any starts in the future. `synced` and `ahead` tell it without a visit to each one.
+            // any starts in the future. With `synced` and `ahead`, it need not visit each watcher.
             let of_stream = self.streams.entry(key.stream).or_default();
             of_stream.synced += 1;
             let starts_in_future = watcher.next > self.published + 1;

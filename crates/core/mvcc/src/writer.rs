@@ -4,8 +4,8 @@
 //! changes. A part of the reply is *unread* if a cursor fetches it after the commit.
 //!
 //! Owns:       the changes of one request until they are committed or undone.
-//! Uses:       `store`, `range`, `key_entry`, `latest`, `deletion`, `unread`; `History` for a value
-//!             that a put keeps.
+//! Uses:       `store`, `range`, `key_entry`, `latest`, `deletion`, `unread`; `History` for the old
+//!             value in a put with `ignore_value`.
 //! Never:      drops a value from memory before the commit, because its row does not exist until
 //!             then.
 //! Invariants: the changes have consecutive sub revisions. This includes the tombstones that a
@@ -206,7 +206,7 @@ impl<'a> Writer<'a> {
         self.operations += 1;
     }
 
-    /// Puts a key. The database is read only if the request has `ignore_value`, and the key's old
+    /// Puts a key. Reads from the database only if the request has `ignore_value` and the key's old
     /// value is not in memory.
     pub(crate) fn put(
         &mut self,
@@ -233,7 +233,7 @@ impl<'a> Writer<'a> {
 
         let value = match &old {
             // Parsing fails only if the pair was read from a corrupt row of the database. The other
-            // members keep the true value, so this member must not go on with another.
+            // members keep the true value, so this member must not go on with a different value.
             Some(old) if request.ignore_value => {
                 let corrupt = |_| HistoryError("the row of a key is malformed".to_owned());
                 KvView::parse(old).map_err(corrupt)?.value
@@ -274,8 +274,8 @@ impl<'a> Writer<'a> {
             request.prev_kv.then(|| self.cursor_for_previous(&request.key, &request.range_end));
 
         // A delete is deferred if it would take the transaction beyond `keys_at_once` changes, so
-        // the earlier changes of the transaction reduce the room. They do not count for a delete of
-        // a single key, which is carried out at once.
+        // the earlier changes of the transaction reduce `room`. Those changes do not count for a
+        // delete of a single key, which is carried out at once.
         let limit = self.store.limits.keys_at_once;
         let room = limit.saturating_sub(self.replaced.len());
         let room = if request.range_end.is_empty() { limit } else { room };

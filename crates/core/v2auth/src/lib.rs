@@ -5,10 +5,10 @@
 //!             `/2`.
 //! Never:      hashes passwords, reads the store or handles requests. Password hashes are passed in
 //!             as strings.
-//! Invariants: the user `root` gets the role `root` whenever it is created or parsed, so revoking
-//!             that role has no lasting effect. After a grant or a revocation, lists are sorted
-//!             and have no duplicates. No input causes a panic, whereas Go's etcd panics on an
-//!             empty key pattern in a permission.
+//! Invariants: the user `root` gets the role `root` whenever the user is created or parsed, so
+//!             revoking that role has no lasting effect. After a grant or a revocation, lists are
+//!             sorted and have no duplicates. No input causes a panic, whereas Go's etcd panics on
+//!             an empty key pattern in a permission.
 //! Source:     etcd 3.4 `etcdserver/api/v2auth`.
 
 pub mod paths;

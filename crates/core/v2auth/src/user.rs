@@ -162,8 +162,8 @@ impl UserRequest {
     pub fn apply(&self, old: Option<&User>, hash: Option<String>) -> Result<UserChange, AuthError> {
         // The API uses one kind of request both to create and to change a user, so the fields of
         // the body tell which is meant. Grants and revocations always mean a change, and roles
-        // always mean a creation; an empty list counts as absent. A request with neither sets the
-        // password if the user exists, and creates the user otherwise.
+        // always mean a creation; an empty list counts as absent. If a request has no grants,
+        // revocations or roles, it sets the password of an existing user, or else creates the user.
         let is_change = self.is_for_roles() || (old.is_some() && !self.has_roles());
         if is_change {
             let old = old.ok_or_else(|| AuthError::NoUser(self.name.clone()))?;

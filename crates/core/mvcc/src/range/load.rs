@@ -26,8 +26,9 @@ const PAGE_BYTES: usize = 4096;
 pub trait ReplyMemory {
     /// Adds `bytes` to the running total for this reply, and returns whether the new total fits.
     ///
-    /// After any other result, this must not return [`Room::Now`] again for the same reply. The
-    /// read has dropped pairs by then, and takes a final `Now` to mean that it has all of them.
+    /// After it has returned `Later` or `Never`, this method must not return [`Room::Now`] for the
+    /// same reply. The read has dropped pairs by then, but would take a final `Now` to mean that
+    /// the reply is complete.
     fn reserve(&self, bytes: usize) -> Room;
 }
 
@@ -117,7 +118,8 @@ impl Loader<'_> {
 
         for (revision, position) in rows {
             // The index does not know the size of a pair from an older revision, and `size` returns
-            // 0. The reservation above does not include that pair, so it is added after the read.
+            // 0. The reservation above does not include that pair, so its size is reserved after
+            // its row is read.
             let is_counted = items[position].pair.size() > 0;
             match room {
                 Room::Never => break,

@@ -3,7 +3,8 @@
 use super::{Child, Entry, Inner, Leaf, Node, Tree, count, separator, sum};
 
 impl<E: Entry, const MAX: usize> Tree<E, MAX> {
-    /// Builds a tree of full nodes. The keys must be strictly ascending.
+    /// Builds a tree whose nodes are full, except possibly the last node of each level. The keys
+    /// must be strictly ascending.
     pub(crate) fn from_sorted(mut entries: impl Iterator<Item = E>) -> Self {
         let mut leaves: Vec<Child<E>> = Vec::new();
         loop {

@@ -30,8 +30,8 @@ impl Heads {
         Self { prefix_len, heads }
     }
 
-    /// The position of a key among the items. If no item has the key, the error is where to insert
-    /// it.
+    /// The position of a key among the items. If no item has the key, `Err` has the position at
+    /// which to insert the key.
     #[inline]
     pub(super) fn position<T>(
         &self,

@@ -11,7 +11,8 @@ use super::heads::Heads;
 pub(super) struct Leaf<E> {
     entries: Vec<E>,
     /// A few bytes of each key, which speed up searches; see [`Heads`]. The first search builds
-    /// them, because building them with the tree would read every key again at startup.
+    /// them, because building them at the same time as the tree would read every key again at
+    /// startup.
     heads: OnceLock<Heads>,
 }
 
@@ -41,14 +42,15 @@ impl<E> Leaf<E> {
 }
 
 impl<E: Entry> Leaf<E> {
-    /// The position of a key. If the leaf does not have it, the error is where to insert it.
+    /// The position of a key. If the leaf does not have the key, `Err` has the position at which to
+    /// insert the key.
     #[inline]
     pub(super) fn position(&self, key: &[u8]) -> Result<usize, usize> {
         let heads = self.heads.get_or_init(|| Heads::of(&self.entries, E::key));
         heads.position(&self.entries, E::key, key)
     }
 
-    /// Inserts an entry at its position. The leaf has room for `MAX` entries.
+    /// Inserts an entry at its position. `MAX` is the maximum number of entries in a leaf.
     pub(super) fn insert<const MAX: usize>(&mut self, at: usize, entry: E) {
         // `heads` caches the bytes after the prefix that all keys of the leaf share. If the new key
         // lacks that prefix, the whole cache is stale. It is then dropped, and the next search

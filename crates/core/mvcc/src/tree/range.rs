@@ -159,7 +159,8 @@ impl<'a, E: Entry> Iter<'a, E> {
         self.path.clear();
     }
 
-    /// Enters the next leaf that may have wanted entries, or returns `None` if there is none.
+    /// Enters the next leaf that may contain entries which match `self.wanted`, or returns `None`
+    /// if there is none.
     fn next_leaf(&mut self) -> Option<()> {
         while let Some(children) = self.path.last_mut() {
             let next = children.find(|child| self.wanted.may_be_in(child.counts));

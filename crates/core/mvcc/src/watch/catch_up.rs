@@ -4,8 +4,9 @@
 //! watchers wait in a queue, and those at its front share one read:
 //!
 //! 1. A *backlog* is planned: a group of waiting watchers, and the revisions that they need.
-//! 2. The events of the first of those revisions are read, about as many as fit into one response.
-//!    They form a *chunk*, and come from memory if the revisions are recent, or from the database.
+//! 2. Events are read from the oldest of those revisions on, roughly as many as fit into one
+//!    response. The events form a *chunk*, and come from memory if the revisions are recent, or
+//!    from the database.
 //! 3. Each watcher of the group gets its events from the chunk. It then becomes synced, or goes to
 //!    the back of the queue if it is still behind.
 //!
@@ -30,7 +31,7 @@ use crate::pair_ref::PairRef;
 use crate::txn::Event;
 
 impl Watchers {
-    /// Whether a watcher needs past events, and its stream has room for them.
+    /// Whether any watcher needs past events and has room for them in its stream.
     #[must_use]
     pub fn wants_history(&self) -> bool {
         !self.waiting.is_empty()
@@ -43,7 +44,7 @@ impl Watchers {
         // A read that starts at the oldest revision that any watcher needs can be shared by the
         // most watchers. But each read covers only a limited number of events. If one watcher is
         // far behind, the watchers that need only newer revisions would wait for many reads. So
-        // every second read starts at the next revision of the watcher that has waited longest.
+        // every other read starts at the `next` revision of the watcher that has waited longest.
         self.backlogs += 1;
         let first = if self.backlogs.is_multiple_of(2) {
             self.next_waiting().min_by_key(|(_, watcher)| watcher.next)
@@ -54,9 +55,10 @@ impl Watchers {
     }
 
     /// Delivers events of the newest revisions, which are in memory, to watchers that are behind.
-    /// One call delivers about as much as fits into one response: it stops after the revision with
-    /// which the events reach `bytes_max`. Returns `false` if no watcher is waiting, or if the
-    /// watcher at the front of the queue needs a revision that is no longer in memory.
+    /// One call delivers roughly as much as fits into one response: it stops after the revision
+    /// with which the events reach `bytes_max`, or the limit on their number. Returns `false` if no
+    /// watcher is waiting, or if the watcher at the front of the queue needs a revision that is no
+    /// longer in memory.
     ///
     /// `compacted` is the compacted revision of the store. Events up to that revision are sent
     /// without their previous pairs (`prev_kv`), except to watchers that have
@@ -110,8 +112,8 @@ impl Watchers {
 
         // The revisions before `oldest` are compacted, so the chunk lacks them. A watcher that
         // needs one of these revisions is ended, because it would otherwise silently miss events.
-        // If the watcher has changed since the read was planned, it may no longer need them. It is
-        // then not ended, and only leaves this backlog.
+        // If the watcher changed after the read was planned, it might not need those revisions any
+        // more. The watcher is then not ended, and only leaves this backlog.
         backlog.watchers.retain(|lagging| {
             if lagging.next < oldest && self.is_unchanged(lagging, has_kept_up) {
                 self.end(lagging.key);
@@ -137,9 +139,9 @@ impl Watchers {
     fn backlog_of(&self, first: &Watcher) -> Backlog {
         let Watcher { next: from, has_kept_up, .. } = *first;
 
-        // Watchers that are behind only because of the member (`has_kept_up`) may read revisions
-        // before the compacted revision, and other watchers may not. A read has a single oldest
-        // allowed revision, so a group contains only one of the two kinds.
+        // Watchers that are behind only because of the member (`has_kept_up`) are allowed to read
+        // revisions before the compacted revision, and other watchers are not. A read has a single
+        // oldest allowed revision, so a group contains only one of the two kinds.
         let watchers = self
             .next_waiting()
             .filter(|(_, watcher)| watcher.next >= from && watcher.has_kept_up == has_kept_up)
@@ -161,7 +163,7 @@ impl Watchers {
     }
 
     /// Gives each watcher in `backlog` its share of `events`, and removes the watcher from
-    /// `backlog`. Stops after work that equals about `WATCH_CATCH_UP_EVENTS` delivered events, so
+    /// `backlog`. Stops after work that equals roughly `WATCH_CATCH_UP_EVENTS` delivered events, so
     /// that the caller does not hold the lock on the watchers for long.
     fn serve<E: Borrow<Event>>(
         &mut self,
@@ -199,8 +201,9 @@ impl Watchers {
             let is_stream_full =
                 !wanted.is_empty() && !sink.events(key, spec.prev_kv, header_revision, &wanted);
             if is_stream_full {
-                // The stream has taken none of the events, so the watcher stays at `next`. It
-                // leaves the queue until `unblock`, because reading history for it would be wasted.
+                // The stream has taken none of the events, so the watcher stays at `next`. The
+                // watcher leaves the queue until `unblock`, because reading history for it would be
+                // wasted.
                 self.block(key, next);
                 continue;
             }

@@ -10,7 +10,7 @@
 //!
 //! Owns:       nothing.
 //! Uses:       `history`, `kv`, `index`, the store's index.
-//! Never:      builds an event, or reads a previous pair, that none of the watchers gets.
+//! Never:      builds an event, or reads a previous pair, that none of the watchers needs.
 //! Invariants: the events ascend, and include every change up to `backlog.to` that one of the
 //!             watchers needs.
 //! Source:     etcd's v3 API; internals/disk-formats.md.
@@ -73,7 +73,7 @@ impl Store {
 }
 
 impl Chunk {
-    /// Reads the events that the watchers of `backlog` need, about as many as fit into one
+    /// Reads the events that the watchers of `backlog` need, roughly as many as fit into one
     /// response. Revisions are never split: the chunk ends after the revision with which its events
     /// reach `bytes_max`.
     ///
@@ -193,7 +193,9 @@ impl Chunk {
 
     /// For watchers with `prev_kv`, looks up in the store's index which database row holds each
     /// event's previous pair. One call handles at most `events_max` events. An event gets no
-    /// previous pair if the revision before the event is compacted by the time of this call.
+    /// previous pair if the revision before the event is compacted by the time of this call. For
+    /// watchers that have [kept up](Backlog::has_kept_up), this applies only after the compaction
+    /// has begun to delete rows.
     pub fn look_up(&mut self, store: &Store, events_max: usize) {
         let oldest = store.horizon().oldest(self.backlog.has_kept_up);
         let first = self.without_previous.len().saturating_sub(events_max);
@@ -241,8 +243,8 @@ impl Chunk {
             last = Some(*revision);
 
             if let Some(PairRef::OnDisk { revision: row, .. }) = event.prev {
-                // The row is missing if a compaction has deleted it since `look_up`. The event is
-                // then sent without its previous pair.
+                // The row is missing if a compaction deleted it after `look_up`. The event is then
+                // sent without its previous pair.
                 event.prev = history.value(row)?.map(|pair| match bytes < bytes_max {
                     true => PairRef::InMemory(Pair::from(&pair[..])),
                     false => PairRef::on_disk(row, pair.len()),

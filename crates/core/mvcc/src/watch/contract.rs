@@ -45,13 +45,14 @@ impl WatchSpec {
     }
 }
 
-/// The revision at which a new watcher starts, and the store's revisions when it is created.
+/// The revision at which a new watcher starts, and the store's revisions when the watcher is
+/// created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Start {
     /// The first revision to deliver, or 0 to start with the revision after `current`.
     pub revision: Revision,
     /// The current revision of the store. Events are delivered some time after they are applied, so
-    /// it may be higher than [`Watchers::published`](super::Watchers::published).
+    /// this revision may be higher than [`Watchers::published`](super::Watchers::published).
     pub current: Revision,
     /// The compacted revision of the store.
     pub compacted: Revision,
@@ -111,7 +112,7 @@ pub enum Refusal {
     NegativeStart,
     /// The client has used up its share of the memory for watchers.
     TooMany,
-    /// The client may not read the range, for this reason.
+    /// The client is not allowed to read the range, for this reason.
     Denied(types::EtcdError),
 }
 

@@ -1,4 +1,4 @@
-//! Finds the events of one watcher among many, without looking at the others.
+//! Finds one watcher's events in a list of many events, without going through the whole list.
 
 use std::borrow::Borrow;
 
@@ -22,7 +22,7 @@ impl<E: Borrow<Event>> EventList<E> {
         Self { events, by_key }
     }
 
-    /// Returns the events from the revision `from` on that a watcher asks for, in order.
+    /// Returns, in order, the events that a watcher asks for and whose revision is at least `from`.
     pub(super) fn select(&self, spec: &WatchSpec, from: Revision) -> Vec<&Event> {
         let event = |position: usize| self.events[position].1.borrow();
 
