@@ -56,7 +56,7 @@ impl Action {
 pub struct Event {
     /// The kind of the event.
     pub action: Action,
-    /// The node after the event; for a removal only its key and indexes.
+    /// The node after the event; for a removal, only its key, its indexes and `dir`.
     pub node: NodeView,
     /// The node before the event, without children.
     pub prev_node: Option<NodeView>,
@@ -74,7 +74,8 @@ pub struct Event {
 pub struct NodeView {
     /// The full path, including the namespace prefix, such as `/1` for user keys.
     pub key: Arc<str>,
-    /// The value of a file, shared with the tree; `None` for directories and removed nodes.
+    /// The value of a file, shared with the tree; `None` for a directory, and in the
+    /// [`Event::node`] of a removal.
     pub value: Option<Arc<str>>,
     /// Whether the node is a directory.
     pub dir: bool,

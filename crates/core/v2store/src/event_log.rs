@@ -34,8 +34,8 @@ const STATE_NUMBERS_BYTES: usize = 48;
 /// rebuilds its tree from a `.snap` file and starts a new history.
 const SWEEP_ROWS: usize = 8;
 /// Sets the distance between two [`Mark`]s: a new mark is added once the events since the last mark
-/// have used `1 / PARTS` of the count limit or of the size limit. So this is also about the number
-/// of marks in memory.
+/// have used `1 / PARTS` of the count limit or of the size limit. So a full history has roughly
+/// this many marks in memory.
 const PARTS: u64 = 256;
 
 /// The limits of the history.
@@ -96,7 +96,7 @@ pub struct SavedHistory {
 
 impl EventLog {
     /// Starts an empty history for a store at `index`. The database may still have event rows of a
-    /// history that the member has abandoned. `rows` is the range of their indexes; they are
+    /// history that the member has abandoned. `rows` is the range of their indexes; the rows are
     /// deleted gradually as new events arrive.
     #[must_use]
     pub fn new(limits: HistoryLimits, index: u64, rows: Range<u64>) -> Self {
@@ -240,10 +240,10 @@ impl EventLog {
         self.shorten_leftover();
     }
 
-    /// Takes the rows that new events have overwritten out of `leftover`.
+    /// Removes from `leftover` the rows that new events have overwritten.
     fn shorten_leftover(&mut self) {
-        // If the leftover rows end before `next`, they all precede the current history, and no new
-        // row has overwritten them. Otherwise only those from `next` on are still leftover.
+        // If the `leftover` rows end before `next`, they all precede the current history, and no
+        // new row has overwritten them. Otherwise only those from `next` on stay in `leftover`.
         if self.leftover.end >= self.next {
             self.leftover.start = self.leftover.start.max(self.next);
         }
@@ -319,8 +319,8 @@ impl EventLog {
     }
 
     /// Rebuilds the [`Mark`]s from `start` up to `end`, so that neighbouring marks are at most
-    /// [`EventLog::mark_spacing`] apart, or only one event. Returns `false` if a row is missing, or
-    /// if the totals in the rows contradict each other.
+    /// [`EventLog::mark_spacing`] apart, or belong to consecutive events. Returns `false` if a row
+    /// is missing, or if the totals in the rows contradict each other.
     fn restore_marks<E>(
         &mut self,
         start: Mark,

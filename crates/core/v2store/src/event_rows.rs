@@ -3,7 +3,7 @@
 //! Owns:       the encoding of event rows.
 //! Uses:       `event`; varints of `proto`.
 //! Never:      decides which events are kept; `event_log` does.
-//! Invariants: [`decode`] returns the encoded event; no row can cause a panic.
+//! Invariants: [`decode`] returns the event that was encoded; no row can cause a panic.
 //! Source:     docs/format/v2-events.md.
 
 use std::sync::Arc;

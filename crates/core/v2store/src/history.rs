@@ -1,4 +1,4 @@
-//! The newest 1000 events of the store, as `.snap` files hold them, in a ring buffer like etcd's.
+//! The newest 1000 events of the store, which `.snap` files hold, in a ring buffer like etcd's.
 //!
 //! Owns:       [`History`].
 //! Uses:       `event`.
@@ -15,7 +15,7 @@ use types::{V2Code, V2Error};
 
 use crate::{Action, Event};
 
-/// Number of events in memory; a new event replaces the oldest one.
+/// Maximum number of events in memory; at this limit, a new event replaces the oldest one.
 pub const CAPACITY: usize = 1000;
 
 /// The newest events of the store.
@@ -88,8 +88,8 @@ impl History {
         (self.front, (self.front + self.events.len()) % CAPACITY)
     }
 
-    /// Returns the first event at or after `since` that a watcher of `key` (a clean path) would
-    /// have received, or `None` if there was none yet. `store_index` appears in errors.
+    /// Returns the first event at or after `since` that matches a watch of `key` (a clean path), or
+    /// `None` if there is none yet. `store_index` appears in errors.
     ///
     /// # Errors
     /// Code 401 if events at `since` have been dropped.

@@ -58,8 +58,8 @@ impl Iterator for Chunks {
                 continue;
             };
 
-            // The children come in the middle of a node's JSON, but may not fit into this chunk. So
-            // write the node with an empty list, and note the position between the brackets.
+            // The children come in the middle of a node's JSON, but might not fit into this chunk.
+            // So write the node with an empty list, and note the position between the brackets.
             let mut object = Object::open(&mut self.out);
             push_head(&mut object, &node, Keys::Stripped, Some(self.now_unix_ns));
             let children = node.nodes.take().filter(|nodes| !nodes.is_empty()).map(|children| {

@@ -150,7 +150,7 @@ impl Store {
         if let Content::File(content) = &mut node.content {
             // Only a file gets the new modified index. A directory keeps its old one, although the
             // event shows the new index: Go's etcd 3.4 refuses to write to a directory, but ignores
-            // that error (internals/api-quirks.md). From 3.5 on, the whole update fails.
+            // that error (internals/api-quirks.md). In etcd 3.5 and later, the whole update fails.
             node.modified_index = index;
             if !lifetime.refresh {
                 *content = value.into();

@@ -110,7 +110,7 @@ pub fn is_read_only(path: &str) -> bool {
     matches!(path, "/" | CLUSTER | KEYS)
 }
 
-/// Refuses a path that is too long or has too many elements. `store_index` only appears in the
+/// Refuses a path that is too long or has too many elements. `store_index` is used only in the
 /// error.
 ///
 /// # Errors

@@ -46,7 +46,8 @@ impl Store {
     ///
     /// # Errors
     /// If a row is malformed, is out of order, has no parent, or is newer than `index`. Also if a
-    /// row makes `/0` or `/1` a file or lets it expire, and if `index` is above `u64::MAX / 2`.
+    /// row makes `/0` or `/1` a file or gives either of them an expiration, and if `index` is above
+    /// `u64::MAX / 2`.
     pub fn from_rows(
         rows: impl IntoIterator<Item = (impl AsRef<[u8]>, impl AsRef<[u8]>)>,
         index: u64,

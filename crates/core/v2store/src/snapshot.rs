@@ -77,8 +77,8 @@ impl Store {
             Err(_) => Cow::Owned(gojson::replace_broken(text)),
         };
 
-        // A valid tree can nest deeper than `serde_json` allows, so its recursion limit is replaced
-        // by `check_nesting`.
+        // A valid tree can nest deeper than `serde_json` allows, so the parser's recursion limit is
+        // replaced by `check_nesting`.
         check_nesting(text.as_bytes())?;
         let mut parser = serde_json::Deserializer::from_str(&text);
         parser.disable_recursion_limit();
@@ -302,7 +302,7 @@ impl HistoryJson {
         let mut slots = queue.events.unwrap_or_default();
         let capacity = slots.len();
 
-        // Read the ring buffer from its oldest event. It may have any number of slots.
+        // Read the ring buffer from its oldest event. The buffer may have any number of slots.
         let mut events = Vec::new();
         // The loop does not run for a ring without slots, so `% capacity` cannot divide by zero.
         for position in 0..queue.size.min(capacity) {

@@ -207,7 +207,7 @@ impl Store {
     /// Reads a node. Children are returned in byte order of their keys, even if `sorted` is false.
     ///
     /// # Errors
-    /// Code 100 or 104, with the path element that is missing or is a file.
+    /// Code 100 or 104, with the path up to the element that is missing or is a file.
     pub fn get(&self, path: &str, recursive: bool, sorted: bool) -> Result<Event, V2Error> {
         let _ = sorted;
         let path = path::clean(path);
@@ -310,7 +310,7 @@ impl Store {
         self.conclude_create(result)
     }
 
-    /// Creates a node below `path` whose name is the index of this operation.
+    /// Creates a node below `path`. The node's name is the index of this operation.
     pub fn create_in_order(
         &mut self,
         path: &str,
@@ -334,8 +334,8 @@ impl Store {
         self.conclude(result)
     }
 
-    /// Changes a file if its value and modified index are the expected ones. An empty value and
-    /// index 0 match anything.
+    /// Changes a file if its value and modified index are the expected ones. An empty `prev_value`
+    /// and a `prev_index` of 0 match anything.
     pub fn compare_and_swap(
         &mut self,
         path: &str,
@@ -422,7 +422,7 @@ impl Store {
             }
         });
 
-        // The traversal returns `/a/x` before `/a-x`, but in byte order it comes after.
+        // The traversal returns `/a/x` before `/a-x`, but in byte order `/a-x` comes first.
         rows.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         rows
     }

@@ -1,4 +1,4 @@
-//! Reads whose response may be large, and is therefore built without a lock on the store.
+//! Serves reads whose response may be large. A large response is built without locking the store.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::{Action, Event, NodeView, path};
 
 /// A point-in-time view of a node and its descendants, from which a large response can be built
 /// without locking the store. Drop it promptly: it shares its nodes with the store, so while it
-/// exists, a write must copy the shared directories on its path.
+/// exists, a write must copy the shared directories on the path that it changes.
 pub struct Subtree {
     node: Arc<Node>,
     path: String,

@@ -121,8 +121,8 @@ impl Hub {
         let since = if watch.since == 0 { index + 1 } else { watch.since };
 
         // The first requested events are only in the database, which this crate cannot read. The
-        // watcher is registered before the caller searches them, so that it misses no event that
-        // happens during the search.
+        // watcher is registered before the caller searches them, so that the watcher misses no
+        // event that happens during the search.
         let starts_in_database = (oldest..store.history().start_index()).contains(&since);
         if starts_in_database {
             let recursive = watch.recursive;
@@ -250,7 +250,7 @@ pub(crate) fn prefixes(key: &str) -> impl Iterator<Item = &str> {
 /// hidden from a watcher of `/a`, but not from a watcher of `/a/_b`. The removal of a directory is
 /// never hidden from the watchers of the nodes under it.
 fn is_hidden_from(watched: &str, event_key: &str) -> bool {
-    // The watched path is longer than the key if it lies under a directory that the event removed.
+    // A watched path under a directory that the event removed is longer than the event's key.
     let Some(below) = event_key.get(watched.len()..) else { return false };
     path::elements(below).any(path::is_hidden)
 }

@@ -120,7 +120,7 @@ pub(crate) struct SetBuilder {
 }
 
 impl SetBuilder {
-    /// Adds data, unless the set has it already. The TTL of a duplicate counts too, so that the
+    /// Adds data, unless the set has it already. A duplicate limits the set's TTL too, so that the
     /// result does not depend on the order of the keys.
     pub(crate) fn add(&mut self, data: Data, ttl: u32) {
         self.data.insert(data);

@@ -21,15 +21,18 @@ pub(crate) struct Cache {
     /// The cached answers by query. Each has a *scope*: the common prefix of all paths that were
     /// read to build it. A change of a key with that prefix drops the answer from the cache.
     answers: BTreeMap<(Name, Kind), (Arc<Answer>, Vec<u8>)>,
-    /// The sum of the `visits` of all answers that were cached since the cache was last emptied.
-    /// It is only an upper bound for the present answers, because `changed` does not lower it.
+    /// The sum of the `visits` of all answers that were cached since the cache was last emptied. It
+    /// is only an upper bound for the answers that are in the cache now, because `changed` does not
+    /// lower it.
     visits: usize,
-    /// The second in which the answers were made. Their TTLs and serial numbers depend on it.
+    /// The Unix time, in seconds, at which the answers were made. Their TTLs and serial numbers
+    /// depend on it.
     unix_seconds: u32,
 }
 
 impl Cache {
-    /// Returns a cached answer. Empties the cache first if its answers are from another second.
+    /// Returns a cached answer. Empties the cache first if its answers were made at a different
+    /// `unix_seconds`.
     pub(crate) fn find(
         &mut self,
         question: &(Name, Kind),

@@ -51,7 +51,7 @@ impl Index {
         self.counts
     }
 
-    /// Whether records were dropped for lack of memory, and a quarter of the memory is now free.
+    /// Whether records were dropped for lack of memory, and a quarter of `bytes_max` is now free.
     pub(crate) fn has_room_again(&self) -> bool {
         // If this returns true, the caller reloads all keys to get the dropped records back. A
         // reload is expensive, so it is not worth doing for a little free memory.
@@ -66,7 +66,7 @@ impl Index {
         value: &[u8],
         lease: i64,
     ) -> Result<(), InvalidRecordError> {
-        // The former value must go even if the new value does not fit, or it would be served stale.
+        // The former value is stale, so it must go even if the new value does not fit.
         self.delete(path);
 
         let (parsed, outcome) = Parsed::read(path, zone_labels, value, lease);
@@ -97,7 +97,8 @@ impl Index {
         for tag in &parsed.tags {
             match self.tags.get_mut(tag) {
                 Some(count) if *count > 1 => *count -= 1,
-                // This was the last use of the tag. The tag cannot be missing, as `put` counted it.
+                // This was the last use of the tag. The tag cannot be missing, because `put`
+                // counted it.
                 _ => drop(self.tags.remove(tag)),
             }
         }

@@ -144,8 +144,8 @@ impl<'a> Lookup<'a> {
             Kind::Ns => selector.within(&zone.server.path())?,
             // A name normally resolves to all records under it. For the zone's own name (the
             // *apex*), that would be the whole zone, so its addresses are stored under `dns/apex`
-            // instead. If there are no keys there, the answer uses the whole zone with
-            // `--dns-apex-fallback`, and otherwise only the record at the zone's own key.
+            // instead. If there are no keys there, the answer uses only the record at the zone's
+            // own key, or the whole zone if `--dns-apex-fallback` is set.
             Kind::A | Kind::Aaaa if *name == zone.name => {
                 match selector.within(&[&zone.path[..], b"/dns/apex"].concat()) {
                     Some(found) => found,
@@ -170,8 +170,8 @@ impl<'a> Lookup<'a> {
     fn ttl(&self, record: &Parsed) -> u32 {
         match (record.ttl, record.lease) {
             (0, 0) => TTL_DEFAULT_SECONDS,
-            // A lease never lowers a TTL below `LEASE_MIN_SECONDS`. So if the record's TTL is no
-            // longer than that, the lease's remaining time need not be looked up.
+            // A lease never lowers a TTL below `LEASE_MIN_SECONDS`. So if the record's TTL is at
+            // most that value, the lease's remaining time need not be looked up.
             (ttl, 0) | (ttl @ 1..=LEASE_MIN_SECONDS, _) => ttl,
             (ttl, lease) => {
                 // Only the raft leader knows how much time a lease has left. Other members assume

@@ -33,7 +33,8 @@ impl<'a> Selector<'a> {
         let path = path_of(name)?;
 
         // `fixed` is the length of the path before its first wildcard. It starts at the length of
-        // the zone's path, which is the zone's name in wire format without the final zero.
+        // the zone's path, which is as long as the zone's name in wire format without the final
+        // zero.
         let mut fixed = zone.as_bytes().len() - 1;
         for label in labels(&path[fixed..]).take_while(|label| !is_wildcard(label)) {
             fixed += 1 + label.len();

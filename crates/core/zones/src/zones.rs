@@ -112,8 +112,8 @@ impl Zones {
         self.index = Index::new(self.settings.memory_bytes);
     }
 
-    /// Whether records were left out for lack of memory, and a quarter of it is free now. The
-    /// caller should then [clear](Zones::clear) the zones and put all keys again.
+    /// Whether records were left out for lack of memory, and a quarter of the memory limit is free
+    /// now. The caller should then [clear](Zones::clear) the zones and put all keys again.
     #[must_use]
     pub fn has_room_again(&self) -> bool {
         self.index.has_room_again()

@@ -27,10 +27,10 @@ use pool::Pool;
 pub use timer::Timer;
 use timer::Timers;
 
-/// How long after an idle executor wakes up the watchdog thread first checks for stuck workers. The
-/// check is cancelled if the executor becomes idle again before then. A shorter time would make
+/// The time from the wake-up of an idle executor to the watchdog's first check for stuck workers.
+/// The check is cancelled if the executor becomes idle again before then. A shorter time would make
 /// each wake-up more expensive: the kernel must reprogram the hardware for a timer that expires
-/// before its next tick.
+/// before the kernel's next tick.
 pub const FIRST_CHECK: Duration = Duration::from_millis(5);
 /// Interval between the watchdog's later checks.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(2);

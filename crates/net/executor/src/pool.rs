@@ -3,9 +3,9 @@
 //! The *reactor* is the part of `tokio` that waits for sockets and timers. The *watchdog* is a
 //! thread that wakes at intervals, so that the scheduler can replace workers that are stuck.
 //!
-//! Invariants: the watchdog's timer runs exactly while the scheduler needs checks, so an idle
-//!             executor has no timer. Tasks run outside of the `tokio` scheduler, so that another
-//!             thread can take the reactor while one of them blocks.
+//! Invariants: until a stop, the watchdog's timer runs exactly while the scheduler needs checks, so
+//!             an idle executor has no timer. Tasks run outside of the `tokio` scheduler, so that
+//!             another thread can take the reactor while one of them blocks.
 
 use std::cell::{Cell, OnceCell};
 use std::future::poll_fn;
@@ -155,9 +155,10 @@ impl Pool {
     }
 
     fn push(self: &Arc<Self>, task: Runnable, priority: Priority, mut cause: Cause) {
-        // `Cause::Event` tells the scheduler that this thread is its own worker, which was waiting
-        // for sockets and can run the task itself. But `CAUSE` is also `Event` while a worker of
-        // another pool waits for sockets, and that worker cannot run this task.
+        // `Cause::Event` tells the scheduler that this thread is one of the scheduler's own
+        // workers, which was waiting for sockets and can run the task itself. But `CAUSE` is also
+        // `Event` while a worker of another pool waits for sockets, and that worker cannot run this
+        // task.
         let is_ours = |(pool, _): &(Arc<Self>, usize)| Arc::ptr_eq(pool, self);
         if cause == Cause::Event && !WORKER.with(|worker| worker.get().is_some_and(is_ours)) {
             cause = Cause::Other;
@@ -172,7 +173,7 @@ impl Pool {
         let mut state = self.lock();
         let call = change(&mut state.scheduler);
         // Tasks can still be woken after a stop, but must not wake or start a worker. The watchdog
-        // drops them from the queues.
+        // drops such tasks from the queues.
         let call = if state.is_stopped { None } else { call };
         self.unlock(state);
         self.call(call);
@@ -225,8 +226,8 @@ impl Pool {
     #[cold]
     fn start_worker(self: &Arc<Self>, worker: usize) {
         let pool = Arc::clone(self);
-        // The runtime is gone if the pool has stopped, and the watchdog has cleaned up, since the
-        // scheduler asked for this worker.
+        // After the scheduler asked for this worker, the pool may have stopped and the watchdog may
+        // have cleaned up. The runtime is then gone.
         let Some(runtime) = self.runtime.upgrade() else { return };
 
         let thread = std::thread::Builder::new().name(format!("worker-{worker}"));

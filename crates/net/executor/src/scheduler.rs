@@ -5,7 +5,7 @@
 //! A worker is *held* while a task blocks it or runs too long. To *call* a worker is to make it
 //! active and wake its thread. A *check* is one tick of the watchdog's timer.
 //!
-//! Never:      reads a clock or touches a thread; time passes as calls of [`Scheduler::check`].
+//! Never:      reads a clock or touches a thread; only calls of [`Scheduler::check`] advance time.
 //! Invariants: while a runnable task is queued, some worker is active. While no worker is active,
 //!             one has the reactor. Both hold unless all threads are blocked.
 
@@ -27,7 +27,8 @@ pub(crate) enum Cause {
     /// A socket or a timer, noticed by the worker that was sleeping in [`Order::Poll`].
     Event,
     /// A normal task, or the task itself by yielding. An urgent task that is woken like this lets
-    /// the queued normal tasks run first, so that it can handle their work in one batch.
+    /// the queued normal tasks run first, so that it can handle the work that they bring in one
+    /// batch.
     Batch,
     /// An urgent task, another thread, or an event that a worker found during [`Order::Peek`].
     Other,
@@ -46,7 +47,7 @@ pub(crate) enum Order<T> {
     Park,
 }
 
-/// Tells the pool how to get a worker running that the scheduler has just made active: wake it from
+/// Tells the pool what to do with a worker that the scheduler has just made active: wake it from
 /// [`Order::Poll`], wake it from [`Order::Park`], or start its thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
@@ -157,7 +158,7 @@ impl<T> Scheduler<T> {
         if cause == Cause::Event { self.rouse() } else { self.replace_held() }
     }
 
-    /// Returns the next order for a worker that has just been woken or has carried out its last
+    /// Returns the next order for a worker that has just been woken or has carried out its previous
     /// order. If tasks pile up, also returns a [`Call`] to wake another worker.
     pub(crate) fn next(&mut self, worker: usize) -> (Order<T>, Option<Call>) {
         // The previous order is complete, so the worker no longer runs a normal task, and no longer
@@ -206,9 +207,9 @@ impl<T> Scheduler<T> {
     /// same order since the last tick. Also moves deferred urgent tasks ahead of the normal tasks,
     /// and makes a poll of the sockets and timers due.
     pub(crate) fn check(&mut self) -> Option<Call> {
-        // Each check sets `is_seen`, and `resume` clears it with each new order. If it is still
-        // set, the worker has spent a whole interval on one order. The worker then stops counting
-        // as active, so that another worker takes over the queued tasks.
+        // Each check sets `is_seen`, and `resume` clears it with each new order. If `is_seen` is
+        // still set, the worker has spent a whole interval on one order. The worker then stops
+        // counting as active, so that another worker takes over the queued tasks.
         for worker in &mut self.workers {
             match worker.state {
                 State::Working { is_seen: false } => {
@@ -306,7 +307,7 @@ impl<T> Scheduler<T> {
         }
     }
 
-    /// Activates another worker if tasks wait and a core is free, but only once the executor has
+    /// Activates another worker if tasks wait and a core is free, but only after the executor has
     /// been busy long enough for a watchdog check. A shorter burst of tasks stays on one thread,
     /// which saves the cost of waking a second thread.
     fn share_load(&mut self) -> Option<Call> {
@@ -318,7 +319,7 @@ impl<T> Scheduler<T> {
     }
 
     /// Whether a normal task is queued and may start. Normal tasks must leave [`URGENT_THREADS`]
-    /// threads to the urgent tasks, even if all of them block.
+    /// threads to the urgent tasks, even if all running normal tasks block.
     fn has_normal_task(&self) -> bool {
         !self.normal.is_empty() && self.normal_running < self.cores + NORMAL_SPARE_THREADS
     }
@@ -356,7 +357,8 @@ impl<T> Scheduler<T> {
     }
 
     /// Activates a worker: preferably the worker that waits for sockets and timers, then a parked
-    /// worker, and last a new thread. Returns `None` if all workers are already active or blocked.
+    /// worker, and otherwise a new thread. Returns `None` if all workers are already active or
+    /// blocked.
     fn call(&mut self) -> Option<Call> {
         if let Some(call) = self.rouse() {
             return Some(call);

@@ -115,9 +115,9 @@ impl Client {
     }
 
     /// Sets [`Client::window_bytes`] and returns true. While requests of this client wait for
-    /// [`Resource::RequestMemory`], changes nothing and returns false. The queue has accounted for
-    /// each of those requests with the old window, and a larger window would let them buffer more
-    /// bytes than the queue has counted.
+    /// [`Resource::RequestMemory`], this method changes nothing and returns false. The queue has
+    /// accounted for each of those requests with the old window, and a larger window would let them
+    /// buffer more bytes than the queue has counted.
     pub fn try_set_window(&self, bytes: usize) -> bool {
         let is_free = !self.pool(Resource::RequestMemory).queue.has(self);
         if is_free {
@@ -262,7 +262,7 @@ impl Client {
                 Err(_) => {}
             }
 
-            // The pool serves its queue whenever it is changed, for example when a grant is
+            // The queue is served whenever the pool is changed, for example when a grant is
             // released. But memory can also become free without that, so an empty change is made.
             pool::change(self.pool(resource), |_| {});
 
@@ -346,7 +346,7 @@ impl Client {
     }
 }
 
-/// Removes a request from its queue, however its wait ends.
+/// Removes a request from its queue, no matter how its wait ends.
 struct Queued<'a> {
     client: &'a Client,
     resource: Resource,

@@ -56,7 +56,8 @@ impl Grant {
         if self.promised.load(Ordering::Relaxed) > later_bytes {
             pool::change(self.client.pool(self.resource), |pool| {
                 // If the size of the process cannot be measured, nothing else would count the
-                // allocated bytes. So they keep counting as promised until the grant is released.
+                // allocated bytes. So the bytes stay in the `promised` total until the grant is
+                // released.
                 if let Some(memory) = &pool.memory
                     && memory.is_measured
                 {
@@ -73,7 +74,7 @@ impl Grant {
         async { receiver.await.unwrap_or_default() }
     }
 
-    /// Returns up to `amount` to the pool.
+    /// Gives at most `amount` back to the pool.
     pub fn release(&mut self, amount: usize) {
         let amount = amount.min(self.amount);
         self.amount -= amount;

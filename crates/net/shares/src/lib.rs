@@ -60,8 +60,7 @@ pub enum Resource {
     ShortReads,
     /// Threads that read many keys.
     LongReads,
-    /// Searches and sums over keys that the web console has requested, while they are queued or
-    /// running.
+    /// The web console's queued or running requests to search keys or to compute sums over them.
     Scans,
 }
 
@@ -111,7 +110,7 @@ pub struct Limit {
     /// quarter of `capacity`. With 10 such clients, that allows `capacity / 40`.
     pub capacity: usize,
     /// Limit for the memory that all waiting requests use. Above it, the requests that would be
-    /// served last are rejected. In a pool of memory, the limit is doubled while more than an
+    /// served last are rejected. In a pool of memory, this limit is doubled while more than an
     /// eighth of the process's memory limit is unused.
     pub queue_bytes: usize,
 }
@@ -126,7 +125,8 @@ pub struct Demand {
     /// amount instead of being rejected.
     pub at_least: usize,
     /// The bytes of `at_least` that are in memory already, such as values that a response shares
-    /// with the store. Granting them takes no free memory.
+    /// with the store. Granting these bytes takes no free memory, provided that the size of the
+    /// process can be measured.
     pub existing: usize,
     /// The memory that the request's data uses while it waits.
     pub waiting_bytes: usize,

@@ -1,9 +1,9 @@
 //! Tells how much of the process's memory is free.
 //!
 //! *Promised* bytes are granted but not allocated yet. A client's *load* is how much of a resource
-//! would be in use if all its holders behaved like that client.
+//! would be in use if all holders of the resource behaved like that client.
 //!
-//! Invariants: a granted byte counts as promised until a measurement can include it.
+//! Invariants: a granted byte stays in the `promised` total until a measurement can include it.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A measurement is reused for this long, unless [`MEASURE_BYTES`] were allocated since.
+/// A measurement is reused for this long, unless [`MEASURE_BYTES`] were allocated after it was
+/// taken.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(2);
 const MEASURE_BYTES: usize = 256 << 10;
 /// While more than half of the limit is in use, the allocator is told to return its freed memory to
@@ -150,9 +151,9 @@ impl Memory {
         if is_outdated {
             usage.resident = (self.measure)().unwrap_or(usage.resident);
 
-            // Freed memory that the allocator keeps counts as resident, and would make requests
-            // wait needlessly. But returning it costs page faults, so that is done only when
-            // memory gets scarce.
+            // The resident size includes freed memory that the allocator keeps, which would make
+            // requests wait needlessly. But returning that memory costs page faults, so that is
+            // done only when memory gets scarce.
             let is_half_used = usage.resident + usage.promised > self.limit() / 2;
             if is_half_used
                 && usage.trimmed_at.elapsed() >= TRIM_INTERVAL
@@ -175,7 +176,7 @@ impl Memory {
         self.usage.lock().promised
     }
 
-    /// Counts bytes that were granted but are not allocated yet.
+    /// Adds to the `promised` total the bytes that were granted but are not allocated yet.
     pub(crate) fn promise(&self, bytes: usize) {
         self.usage.lock().promised += bytes;
     }

@@ -45,7 +45,7 @@ pub(crate) fn change<R>(mut pool: MutexGuard<'_, Pool>, edit: impl FnOnce(&mut P
     result
 }
 
-/// Grants the waiting requests in the order of the queue, up to the first that does not fit.
+/// Grants the waiting requests in the order of the queue, and stops at the first that does not fit.
 fn serve(mut pool: MutexGuard<'_, Pool>) {
     let is_next = true;
     let mut served = Vec::new();
@@ -66,7 +66,8 @@ fn serve(mut pool: MutexGuard<'_, Pool>) {
 
 /// Helps the waiting requests when slow or stalled clients occupy the pool. Admits one waiting
 /// request under a looser memory limit than usual, and then resets stalled streams or closes their
-/// connections. Every waiting request calls this function, but it acts at most every 250 ms.
+/// connections. Every waiting request calls this function, but the function acts at most every
+/// 250 ms.
 pub(crate) fn relieve(mut pool: MutexGuard<'_, Pool>) {
     let Some(stalled) = pool.stalls.check() else { return };
 
@@ -164,7 +165,7 @@ impl Pool {
     }
 
     /// Chooses which of the `stalled` requests and responses to *evict*, by resetting their streams
-    /// or closing their connections, so that the waiting requests get their memory.
+    /// or closing their connections, so that their memory goes to the waiting requests.
     fn choose_victims(&self, mut stalled: Vec<Tracked>) -> Vec<Tracked> {
         if stalled.is_empty() {
             return Vec::new();

@@ -50,7 +50,7 @@ impl Queue {
         self.waiters.is_empty()
     }
 
-    /// Adds a request, and rejects requests from the back of the queue until it uses at most
+    /// Adds a request, and rejects requests from the back of the queue until the queue uses at most
     /// `bytes_max`.
     pub(crate) fn push(&mut self, waiter: Waiter, bytes_max: usize) -> Position {
         let backlog = self.backlogs.entry(waiter.client.0.id).or_default();
@@ -58,13 +58,14 @@ impl Queue {
         *connections += u128::from(backlog.count == 0);
 
         // The new request starts at the virtual time at which the connection's previous request is
-        // due (`last_due`). But requests that were cancelled or rejected since have advanced
-        // `last_due` too, and they must not delay the new request. So the start is no later than
-        // the connection's remaining requests justify.
+        // due (`last_due`). But `last_due` also includes requests that were later cancelled or
+        // rejected, and those requests must not delay the new request. So the start is no later
+        // than the connection's remaining requests justify.
         let start = backlog.last_due.clamp(self.now, self.now + backlog.amount * *connections);
 
-        // A larger request is due later. Its amount counts once for each waiting connection of the
-        // address, so that an address gains nothing from opening more connections.
+        // A larger request is due later. Its amount is multiplied by the number of waiting
+        // connections of the address, so that an address gains nothing from opening more
+        // connections.
         backlog.last_due = start + waiter.demand.amount as u128 * *connections;
 
         backlog.count += 1;

@@ -14,12 +14,13 @@ use tokio::time::Instant;
 
 use crate::{Client, Outcome, Resource};
 
-/// A stream that can be reset counts as stalled once more than this many periodic checks have found
+/// A stream that can be reset counts as stalled when more than this many periodic checks have found
 /// the socket's send queue empty while the stream made no progress. Checks are counted instead of
 /// time, because a pause of this process must not look like a pause of the client.
 pub(crate) const STALL_CHECKS: u32 = 12;
-/// A whole connection counts as stalled if this many checks find no progress. This limit is higher
-/// than [`STALL_CHECKS`], because the TCP window of a slow reader can stay closed for seconds.
+/// A whole connection counts as stalled if this many checks in a row find no progress. This limit
+/// is higher than [`STALL_CHECKS`], because the TCP window of a slow reader can stay closed for
+/// seconds.
 const SILENT_CHECKS: u32 = 40;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -107,7 +108,8 @@ impl Tracked {
 
         // An empty send queue shows that the network is not the bottleneck. If the stream still
         // does not move, the client is not reading it. If the size of the queue is unknown
-        // (`None`), this check never counts, and only the whole connection can be found stalled.
+        // (`None`), `unread_checks` does not grow, and only the whole connection can be found
+        // stalled.
         let is_send_queue_empty = unsent == Some(0);
         self.unread_checks = self.unread_checks.saturating_add(u32::from(is_send_queue_empty));
 
@@ -132,7 +134,7 @@ impl Stalls {
     }
 
     pub(crate) fn begin(&mut self, client: &Client, amount: usize) -> Arc<Transfer> {
-        // A client can stall its request from the start. It can stall a response only once the
+        // A client can stall its request from the start. It can stall a response only after the
         // server has encoded something to read (see `Grant::attach_encoded`).
         let is_clients_turn = (self.resource == Resource::RequestMemory).into();
         let transfer = Arc::new(Transfer { is_clients_turn, ..Transfer::default() });

@@ -1,4 +1,4 @@
-//! Opens or creates the files of a member and returns it ready to run.
+//! Opens or creates the files of a member, and returns the member ready to run.
 //!
 //! Owns:       the order in which the files of a data directory are opened at start.
 //! Uses:       `wal`, `backend`, `consensus`, `apply`, over any [`disk::Disk`].
@@ -70,8 +70,8 @@ pub struct Booted {
     pub metadata: Metadata,
     /// The raft log, ready for appending entries.
     pub wal: Wal,
-    /// When the member stops, records which entries at the end of the log it has not acknowledged
-    /// to clients. `--force-new-cluster` may leave those entries out.
+    /// Used when the member stops, to record which entries at the end of the log the member has not
+    /// acknowledged to clients. `--force-new-cluster` may leave those entries out.
     pub clean_stop: CleanStop,
     /// The snapshot files.
     pub snaps: SnapStore,
@@ -160,7 +160,7 @@ pub fn has_log(options: &Options) -> std::io::Result<bool> {
     Ok(Wal::exists(disk.as_ref(), &paths.wal)? || disk.exists(&paths.snap.join(repair::BEGUN))?)
 }
 
-/// Opens the data directory of a member. If the directory is empty, creates the files first.
+/// Opens the data directory of a member. If there is no log yet, creates the files first.
 ///
 /// # Errors
 /// See [`BootError`]. A failed start may have changed files already, for example by cutting a torn
@@ -202,15 +202,15 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
     let (OpenLog { mut wal, mut replay, snapshot }, mut database) = opened?;
 
     // A crash may have interrupted the installation of a received snapshot. The database may be
-    // replaced only once the snapshot's record in the log is durable, which opening the log has
+    // replaced only after the snapshot's record in the log is durable, which opening the log has
     // ensured.
     if let Some(snapshot) = &snapshot {
         database = catch_up_database(options, &snaps, database, LogIndex(snapshot.metadata.index))?;
     }
 
-    // With `--wal-dir`, the log and the database may not belong together: for example, the database
-    // was restored from a backup, and the old log was left in place. A mismatch must be detected
-    // before any entry of the log is applied.
+    // With `--wal-dir`, the log and the database might not belong together: for example, the
+    // database was restored from a backup, and the old log was left in place. A mismatch must be
+    // detected before any entry of the log is applied.
     Pair {
         disk: options.disk.as_ref(),
         paths: &options.paths,
@@ -250,8 +250,9 @@ pub fn open(options: &Options, bootstrap: Option<&BootstrapData>) -> Result<Boot
 
     if let Some(Promises { last_entry: (term, index), voters, is_adopted, .. }) = promises {
         // The member is under repair, so its new log lacks entries that it may have acknowledged.
-        // If it compared candidates with that short log, it could help to elect a leader that lacks
-        // those entries too. So it votes as if it still had the log from before the repair.
+        // If it compared the candidates' logs against that short log, it could help to elect a
+        // leader that lacks those entries too. So it votes as if it still had the log from before
+        // the repair.
         booted.driver.recall_log(term, index, &voters);
 
         // A row of the database records that another etcd implementation created the directory.
@@ -324,7 +325,7 @@ fn append_bootstrap_entries(
 }
 
 /// Whether this member has never voted or acknowledged anything, which is the case if its log has
-/// no hard state. The log may still have entries, if a crash interrupted
+/// no hard state and starts at no snapshot. The log may still have entries, if a crash interrupted
 /// [`append_bootstrap_entries`].
 fn is_unbootstrapped(replay: &Replay) -> bool {
     replay.hard_state.is_empty() && replay.snapshot.index == 0
@@ -339,8 +340,8 @@ fn lacks_first_entries(bootstrap: &BootstrapData, replay: &Replay) -> bool {
 }
 
 /// Returns the newest snapshot that has both a record in the log and a `.snap` file. Usually it is
-/// enough to read the log from the index of the newest file on. The whole log is read only if that
-/// finds no such snapshot.
+/// enough to read the log from the index of the newest file on. Only if that finds no such snapshot
+/// is the whole log read.
 fn newest_snapshot(
     disk: &dyn Disk,
     wal: &Path,
@@ -456,9 +457,9 @@ fn assemble(
     };
     let driver = Driver::new(driver_options(options, metadata.node_id), recovered)?;
 
-    // A crash may have lost the last commit index, in which case raft has just derived a higher one
-    // from the files. Raft itself does not write that index to the log. It is written here, because
-    // the next start would ignore a snapshot above the commit index in the log.
+    // A crash may have lost the newest commit index, in which case raft has just derived a higher
+    // one from the files. Raft itself does not write that index to the log. The index is written
+    // here, because the next start would ignore a snapshot above the commit index in the log.
     if replay.hard_state.commit < driver.committed().0 {
         let status = driver.status();
         let state = HardState { term: status.term.0, vote: status.vote.0, commit: status.commit.0 };
@@ -531,7 +532,7 @@ fn force_new_cluster(
     conf_state: &ConfState,
     consistent: LogIndex,
 ) -> Result<(), BootError> {
-    // A crash may have lost the last commit index, but whatever was applied is committed. If the
+    // A crash may have lost the newest commit index, but whatever was applied is committed. If the
     // member stopped cleanly, it has recorded which entries after `commit` it never acknowledged to
     // clients, and those entries are dropped here. Among the remaining entries after `commit`,
     // `bootstrap::force_new_cluster` drops the first configuration change and everything after it.

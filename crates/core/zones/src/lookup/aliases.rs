@@ -1,6 +1,6 @@
 //! Answers A, AAAA, TXT and CNAME queries. A record whose host is a DNS name acts as an alias.
 //!
-//! Invariants: no answer has a CNAME and other data for one name, or two CNAMEs (RFC 2181, 10.1).
+//! Invariants: no name in an answer has two CNAMEs, or a CNAME and other data (RFC 2181, 10.1).
 
 use std::collections::BTreeMap;
 
@@ -90,7 +90,7 @@ impl<'a> Lookup<'a> {
                     }
                     // The host adds nothing. Either the chain ends in a text, which is never
                     // copied. Or it ends in a CNAME: to a name without data in a zone of this
-                    // server, or to an outside name although `name` may not be an alias.
+                    // server, or to an outside name although `name` must not be an alias.
                     _ => {}
                 }
             }

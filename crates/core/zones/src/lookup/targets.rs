@@ -84,7 +84,8 @@ impl Lookup<'_> {
                 Host::Address(address) => {
                     let of_target = addresses.entry((kind_of(address), target.name.clone()));
                     of_target.or_default().add(Data::Address(*address), ttl);
-                    // The record's TTL counts even if the record is left out as a duplicate below.
+                    // The record limits the set's TTL even if the record is left out as a duplicate
+                    // below.
                     set.limit_ttl(ttl);
 
                     // A record's `targetstrip` field removes leading labels from the target name

@@ -96,8 +96,8 @@ impl BootError {
             Self::Wal(error) => error.is_damage(),
             Self::Io { source, .. } => source.kind() == std::io::ErrorKind::InvalidData,
             Self::Engine(error) => error.is_damage(),
-            // Besides these two errors, this arm gets `InUse`, `UnderRepair`, `Directory` and
-            // `State`, which do not count as damage. That includes a `State` error for a row whose
+            // Besides `Raft` and `BadTree`, this arm gets `InUse`, `UnderRepair`, `Directory` and
+            // `State`. These four do not count as damage, not even a `State` error for a row whose
             // value cannot be parsed.
             _ => matches!(self, Self::Raft(_) | Self::BadTree { .. }),
         };

@@ -7,7 +7,7 @@ use types::{LogIndex, NodeId};
 
 use crate::Options;
 
-/// Logs that this member has lost entries that it had acknowledged, and is fetching them from the
+/// Warns that this member has lost entries that it had acknowledged, and is fetching them from the
 /// leader.
 pub(crate) fn report_lost(local: NodeId, first: LogIndex, last: LogIndex) {
     tracing::warn!(
@@ -19,7 +19,7 @@ pub(crate) fn report_lost(local: NodeId, first: LogIndex, last: LogIndex) {
     );
 }
 
-/// Logs that this member has recovered its lost entries.
+/// Tells the operator that this member has recovered its lost entries.
 pub(crate) fn report_regained(local: NodeId, last: LogIndex) {
     tracing::info!(%local, %last, "this member has recovered its lost log entries");
 }

@@ -82,8 +82,8 @@ impl Pair<'_> {
     /// only if the log still has the first entries of the cluster.
     fn has_keys_from_elsewhere(&self) -> Result<bool, BootError> {
         // This check is meant for a database that was restored from a backup. The applied index of
-        // a restored database is never 0, because `etcdctl snapshot restore` counts the entries
-        // that add the members. So a database at index 0 needs no check.
+        // a restored database is never 0, because `etcdctl snapshot restore` marks the entries that
+        // add the members as applied. So a database at index 0 needs no check.
         if self.end == LogIndex(0) {
             return Ok(false);
         }
@@ -208,9 +208,9 @@ impl Pair<'_> {
 /// database has keys that no entry accounts for, the member refuses to start. So any doubt counts
 /// as `true`.
 ///
-/// A v2 request for a user key counts, because `etcdctl migrate` turns v2 keys into v3 keys by
-/// changing only the database, not the log. A v3 delete counts, because its tombstones are rows of
-/// that bucket too.
+/// A v2 request for a user key gives `true`, because `etcdctl migrate` turns v2 keys into v3 keys
+/// by changing only the database, not the log. A v3 delete gives `true`, because its tombstones are
+/// rows of that bucket too.
 fn may_write_keys(entry: &Entry) -> bool {
     match decode_payload(&entry.data) {
         _ if entry.entry_type != EntryType::Normal => false,

@@ -32,7 +32,7 @@ pub(crate) fn replace_database(
     // A JWT is refused if it is older than its user's password. A snapshot from a Go member does
     // not record at which auth revision each password was set, so revoked JWTs would be valid
     // again. Those revisions are derived from the old database, and stored before the rename
-    // replaces it.
+    // replaces that database.
     match passwords.map(|before| store_password_revisions(options, received, old, before)) {
         Some(Err(error)) if !error.is_damage() => return Err(error),
         // A corrupt file is renamed all the same. The caller then checks it and reports the

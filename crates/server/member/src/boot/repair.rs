@@ -1,5 +1,5 @@
-//! Repairs a member with corrupt files: it sets them aside, starts with an empty log under its old
-//! ID, and gets the data from the leader as a new member does.
+//! Repairs a member whose files are corrupt. The member sets the files aside, starts with an empty
+//! log under its old ID, and gets the data from the leader as a new member does.
 //!
 //! ```text
 //! write repair.begun --> rename files to *.damaged --> create log --> rename to repair.fetching
@@ -55,7 +55,7 @@ impl Damaged {
     #[must_use]
     pub fn examine(options: &Options, error: &BootError) -> Option<Self> {
         // Some errors show that the log has lost entries although all its remaining records are
-        // intact. The last readable record may then not be the last record that the member wrote.
+        // intact. The last readable record might then not be the last record that the member wrote.
         let is_log_cut = match error {
             BootError::Engine(error) if error.is_damage() => false,
             BootError::Wal(error) if error.is_damage() => false,
@@ -73,8 +73,8 @@ impl Damaged {
         };
 
         let salvage = Salvage::read(options.disk.as_ref(), &options.paths.wal).ok()?;
-        // The database may be the corrupt file. The repair does not depend on it: without its
-        // members, the caller asks the peers from `--initial-cluster`.
+        // The database may be the corrupt file. The repair does not depend on it: without the
+        // database's member list, the caller asks the peers from `--initial-cluster`.
         let database = open_database(options).ok();
         let adoption =
             database.as_ref().and_then(|database| Adoption::look(&*database.view()).ok());
@@ -180,9 +180,9 @@ pub(super) struct Promises {
 }
 
 impl Promises {
-    /// Continues a repair that an earlier start has decided on. Unless that is done already,
-    /// renames the corrupt files to `*.damaged` and creates an empty log. Returns the raft state
-    /// that was saved from the corrupt files, or `None` if no repair is in progress.
+    /// Continues a repair that an earlier start has decided on. Renames the corrupt files to
+    /// `*.damaged` and creates an empty log, unless these steps are complete already. Returns the
+    /// raft state that was saved from the corrupt files, or `None` if no repair is in progress.
     pub(super) fn resume(options: &Options) -> Result<Option<Self>, BootError> {
         let Some(promises) = Self::read(options, BEGUN)? else {
             return Self::read(options, FETCHING);
