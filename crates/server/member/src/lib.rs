@@ -7,7 +7,7 @@
 //! Owns:       the [steps], the [messages](message) between them, and the [state](Shared) that they
 //!             share with request handlers.
 //! Uses:       the core crates, `wal`, `backend`; a [`Clock`] and a [`Host`] from the driver.
-//! Never:      sockets, sleeps or timers; threads, except to read the database at startup.
+//! Never:      sockets, sleeps or timers; threads, except to restore the state from a database.
 //! Invariants: a request is acknowledged only after it was applied, and applied only after a quorum
 //!             has stored it durably; a failed write or sync stops the member.
 //! Source:     ARCHITECTURE.md; docs/decisions/0046-one-member-two-drivers.md.

@@ -94,8 +94,9 @@ pub enum ToRaft {
     /// A snapshot to send to a follower, with its database and the positions at which this member's
     /// log skips terms (see [`types::TermJumps`]).
     Snapshot(Snapshot, Arc<dyn View>, types::TermJumps),
-    /// Write the commit index to the log, then pass this record on as [`ToLog::SnapshotRecord`].
-    /// The order matters, because startup ignores a record above the commit index in the log.
+    /// Write the commit index to the log, then forward this snapshot record as
+    /// [`ToLog::SnapshotRecord`]. The order matters, because startup ignores a record above the
+    /// commit index in the log.
     SnapshotRecord(Box<WalSnapshot>),
     /// Propose an entry that clears lease checkpoints, which are the remaining times of leases as
     /// recorded in the log. The next leader would continue from a checkpoint, so a renewal of a
@@ -188,7 +189,7 @@ pub enum ToFlush {
     Resume,
     /// Shrink the file as far as possible, then notify the client.
     Defragment(oneshot::Sender<Defragmented>),
-    /// Fill half-empty pages, so that fewer are in use, then notify the sender.
+    /// Fill half-empty pages, so that fewer pages are in use, then notify the sender.
     Pack(oneshot::Sender<Defragmented>),
 }
 
@@ -238,7 +239,7 @@ pub enum ToSnapshots {
     Installed(LogIndex),
 }
 
-/// The number of snapshots that have replaced the database since the start.
+/// The number of snapshots that have replaced the database since this member started.
 ///
 /// Each job of a compaction carries this number, and apply skips a job that was made for an earlier
 /// database. The new database may still have older rows of a key. If the job deleted the key's
@@ -250,7 +251,8 @@ pub struct Generation(pub u64);
 pub enum ToCompact {
     /// A compaction at this revision was applied.
     Schedule(Revision),
-    /// A compaction was found at startup or in a snapshot. It may have deleted rows already.
+    /// An unfinished compaction was found at startup or in a snapshot. It may have deleted rows
+    /// already.
     Resume(Revision),
     /// A snapshot has replaced the database. The compaction in progress begins again.
     Replaced(Generation),
@@ -271,7 +273,7 @@ pub enum ToDuties {
     /// while it slept, or a server without data has asked to join the cluster.
     Responded,
     /// Compare this member's data with its peers' data. The member stops if there is a mismatch and
-    /// no majority agrees with it. Otherwise the sender is notified.
+    /// no majority agrees with this member's data. Otherwise the sender is notified.
     CheckHashes(oneshot::Sender<()>),
 }
 
@@ -290,8 +292,8 @@ pub enum ToBases {
     /// Only wakes the step: a client has requested a base, or the database commit that the step has
     /// asked for with [`CaptureFor::Archive`] is done.
     Wake,
-    /// The `Archive` step reports a change in what it knows about the *chain*: a base and the
-    /// archived entries after it, which a restore needs without gaps.
+    /// The `Archive` step reports a change in its knowledge of the *chain*: a base and the archived
+    /// entries after it, which a restore needs without gaps.
     Chain(ChainReport),
     /// The `Archive` step has uploaded a *segment* (a batch of log entries), or has chosen where in
     /// the archive it appends them. Enough new entries make a new base due, but this message does
@@ -334,7 +336,7 @@ pub struct PeerArchive {
     /// The *history* to which the peer appends, that is, which of the archive's sequences of log
     /// entries it continues.
     pub history: Option<archive::HistoryId>,
-    /// Its wall clock, in milliseconds since the Unix epoch; `None` for etch 0.3.
+    /// The peer's wall clock, in milliseconds since the Unix epoch; `None` for etch 0.3.
     pub unix_ms: Option<u64>,
 }
 

@@ -23,8 +23,9 @@ pub enum LeaseCheckpoints {
     /// The leader writes no checkpoints, and clears those that exist.
     Off,
     /// The default. The leader writes checkpoints in a form that Go's etcd ignores, with the
-    /// remaining time negated. After a rollback to Go's etcd with the same settings, Go would obey
-    /// an ordinary checkpoint but never clear it, so each renewal would give too little time.
+    /// remaining time negated. After a rollback to Go's etcd with the same settings, Go's etcd
+    /// would obey an ordinary checkpoint but never clear it, so each renewal would give too little
+    /// time.
     HiddenFromGo,
     /// The operator has turned checkpoints on explicitly, so Go's etcd would write and clear them
     /// too. The leader writes them in Go's form.
@@ -49,8 +50,8 @@ impl Timing {
         self.tick * u32::try_from(self.election_ticks).unwrap_or(u32::MAX)
     }
 
-    /// Returns the time that a new leader adds to each lease. The old leader may not know yet that
-    /// it was replaced, and may confirm renewals for up to this long (decision 0025). The new
+    /// Returns the time that a new leader adds to each lease. The old leader might not know yet
+    /// that it was replaced, and may confirm renewals for up to this long (decision 0025). The new
     /// leader must not let those leases expire early.
     pub(crate) fn lease_grace(&self) -> Duration {
         2 * self.election_timeout()
@@ -197,8 +198,8 @@ pub struct Options {
     pub seed: u64,
     /// Target size of a log segment in bytes.
     pub segment_bytes: u64,
-    /// Number of threads that read and check the keys at startup. With 1, the calling thread does
-    /// all the work, as the simulation requires.
+    /// Number of threads that read and check the keys, at startup and when a snapshot is installed.
+    /// With 1, the calling thread does all the work, which the simulation requires.
     pub start_threads: usize,
 }
 

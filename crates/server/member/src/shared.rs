@@ -67,7 +67,7 @@ pub struct Shared {
     pub waiters: Waiters,
     /// The reads in progress, which keep compactions from deleting the rows that they need.
     pub readers: Arc<Readers>,
-    /// The hashes of the last compactions.
+    /// The hashes of the most recent compactions.
     pub compaction_hashes: Arc<CompactionHashes>,
     /// The deadlines of leases.
     pub leasing: Arc<Leasing>,
@@ -76,7 +76,7 @@ pub struct Shared {
     pub logins: Arc<Logins>,
     /// The space that the database uses.
     pub quota: Arc<Quota>,
-    /// The releases that the other members run.
+    /// The software releases that the other members run.
     pub releases: Arc<Releases>,
     /// The status and the queues of the continuous backup (*archive*) that `--archive-url` enables.
     pub archiving: Arc<Archiving>,
@@ -105,7 +105,7 @@ impl Shared {
         let raft = RaftState::new(clock.as_ref());
         let stopwatch = || Stopwatch::start(Arc::clone(&clock));
 
-        // These parts keep copies of the replicated state, and start from the restored one.
+        // These parts keep copies of the replicated state, and start from the restored state.
         let published = state.read();
         let machine = &published.machine;
         let logins = Logins::new(machine, options.policies.token_ttl, stopwatch());
@@ -172,7 +172,8 @@ impl Shared {
         self.raft.sole_member.is_up_to_date(self.state.applied())
     }
 
-    /// Returns the version that this member reports to peers and clients.
+    /// Returns the version that this member reports to peers. Clients may be told another version:
+    /// see [`Options::client_version`].
     pub fn announced_version(&self) -> String {
         let cluster = self.summary.membership().version;
         membership::announced_version(&self.options.server_version, cluster)

@@ -134,7 +134,7 @@ pub struct Setup {
     pub duties: ::duties::Settings,
     /// What the member publishes about itself.
     pub attributes: Attributes,
-    /// The clocks of the machine.
+    /// The monotonic clock and the wall clock.
     pub clock: Arc<dyn Clock>,
 }
 
@@ -142,7 +142,7 @@ impl Steps {
     /// Divides the opened files and the restored state among the steps.
     ///
     /// `connect` gets the shared state, and creates the [`Host`] through which the steps send their
-    /// messages. Its second result is returned to the caller unchanged.
+    /// messages. The second value that `connect` returns is passed to the caller unchanged.
     pub fn new<T>(
         booted: Booted,
         Setup { options, tuning, duties, attributes, clock }: Setup,

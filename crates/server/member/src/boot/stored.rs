@@ -14,7 +14,7 @@ pub(super) fn read(machine: &Machine, origin: Option<&Origin>, log: &Replay) -> 
     let index = log.hard_state.commit.max(machine.consistent_index().0);
 
     // Replay the configuration changes that the restored membership lacks. `logged` gets all of
-    // them, and `committed` only those up to `index`.
+    // these changes, and `committed` only those up to `index`.
     let mut committed = machine.membership().clone();
     let mut logged = machine.membership().clone();
     let changes = log.entries.iter().filter(|entry| entry.entry_type == EntryType::ConfChange);

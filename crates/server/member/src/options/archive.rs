@@ -3,7 +3,7 @@
 //! The archive consists of *bases*, which are copies of the database's rows, and *segments*, which
 //! hold the entries after them. A base and its segments form a *chain*. In each *round*, the member
 //! that writes the archive saves the new entries with a *mark*. The mark is a time, confirmed by a
-//! quorum, such that the archive has every write that was acknowledged before it.
+//! quorum, such that the archive has every write that was acknowledged before that time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +45,7 @@ pub struct ArchivePace {
     /// whole object are uploaded sooner.
     pub interval: Duration,
     /// Delay before a failed request is retried. Before an upload, the member waits up to half this
-    /// time for a quorum to confirm that its state is current.
+    /// time for a quorum to confirm that the member's state is current.
     pub backoff: Duration,
     /// How often the other members ask the member that writes the archive whether its uploads
     /// succeed.
@@ -66,7 +66,7 @@ pub struct ArchivePace {
 }
 
 impl ArchivePace {
-    /// Returns the interval of the archive's periodic work: checking that the last full copy and
+    /// Returns the interval of the archive's periodic work: checking that the latest full copy and
     /// the entries after it are still stored, and uploading a sign of life (a *mark*) while the
     /// cluster gets no writes.
     #[must_use]

@@ -18,7 +18,7 @@ pub struct Tuning {
     /// during this time, so the batches grow with the load.
     pub flush_pause: Duration,
     /// When this many changed rows wait, a commit starts before the interval is over. When twice as
-    /// many wait, no more entries are applied until a commit has taken them.
+    /// many wait, no more entries are applied until a commit has taken those rows.
     pub flush_rows: usize,
     /// Pending rows are held in memory. At this size, they are committed before the interval ends.
     pub flush_bytes: usize,
@@ -34,8 +34,8 @@ pub struct Tuning {
     /// Bytes that a watch stream may queue even if no memory is free. The default is
     /// [`limits::WATCH_STREAM_MIN_BYTES`].
     pub watch_min_bytes: usize,
-    /// Maximum number of revisions that wait to be sent to watchers. Beyond it, the watchers read
-    /// them from the history.
+    /// Maximum number of revisions that wait to be sent to watchers. Beyond this limit, the
+    /// watchers read the revisions from the history.
     pub watch_revisions: usize,
     /// Maximum size in bytes of a response to a watcher that is behind.
     pub watch_chunk_bytes: usize,

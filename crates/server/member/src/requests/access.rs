@@ -124,8 +124,9 @@ impl Checks {
     ) -> Verdict {
         let Some(revision) = context.auth_revision() else { return Ok(()) };
 
-        // The user from the last check remains valid if users and roles have not changed since, or
-        // if the user still exists and has not been given a new password since that check.
+        // The user from the last check remains valid if users and roles have not changed since that
+        // check, or if the user still exists and has not been given a new password since that
+        // check.
         let is_unchanged = |user: &&User| {
             self.checked_at == Some(revision)
                 || context
@@ -238,7 +239,7 @@ fn check_as(
 #[derive(Debug)]
 pub struct WatchChecks {
     /// The auth revision when the stream was opened. As long as users and roles have not changed
-    /// since, events need no check, because each watcher was checked when it was created.
+    /// since then, events need no check, because each watcher was checked when it was created.
     first_auth_revision: Option<u64>,
     /// IDs of the watchers that were cancelled for lack of permission, but still have queued items.
     revoked: BTreeSet<i64>,
@@ -252,8 +253,8 @@ pub enum Delivery {
     Send,
     /// The item is dropped, because the client was already told that its watcher is cancelled.
     Skip,
-    /// The user may no longer read one of the item's events. The caller must end the watcher with
-    /// `WatchStream::revoke`, and send the client a cancellation instead of the item.
+    /// The user is no longer permitted to read one of the item's events. The caller must end the
+    /// watcher with `WatchStream::revoke`, and send the client a cancellation instead of the item.
     Revoke {
         /// ID of the watcher.
         id: i64,
@@ -275,8 +276,8 @@ impl WatchChecks {
         context.auth_revision() == self.first_auth_revision
     }
 
-    /// Checks that the user may still read the events of an item, unless its watcher is cancelled
-    /// already. `checks` belongs to the stream's call.
+    /// Checks that the user is still permitted to read the events of an item, unless its watcher is
+    /// cancelled already. `checks` belongs to the stream's call.
     ///
     /// # Errors
     /// Those of [`Checks::still_may`].

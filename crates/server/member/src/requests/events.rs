@@ -34,8 +34,9 @@ pub type Filter<'a> = &'a dyn Fn(Touched<'_>) -> bool;
 struct Kept {
     /// The changes up to this revision may be gone.
     forgotten: i64,
-    /// All changes up to this revision can be read. It is below `current` while a large delete is
-    /// unfinished: such a delete takes its revision at once, but writes its tombstones later.
+    /// All changes up to this revision can be read. The revision is below `current` while a large
+    /// delete is unfinished: such a delete takes its revision at once, but writes its tombstones
+    /// later.
     complete: i64,
     current: i64,
 }

@@ -20,9 +20,10 @@ pub fn respond(shared: &Shared, host: &dyn Host, hello: &Hello) -> Running {
     let member = membership.members.get(&from.id);
     let reservation = Reservation::find(&membership, hello);
 
-    // A sender without data may run from an old copy of its volume, and so present an ID that has
-    // been used since. It must not use that ID again if a member has started with it (a member
-    // publishes its client URLs when it starts), or if the ID was added with other peer URLs.
+    // A sender without data may run from an old copy of its volume, and so send an ID that has been
+    // used after the copy was made. The sender must not use that ID again if a member has started
+    // with the ID (a member publishes its client URLs when it starts), or if the ID was added with
+    // other peer URLs.
     let is_spent = member
         .is_some_and(|member| !member.client_urls.is_empty() || member.peer_urls != from.peer_urls);
     let verdict = if membership.removed.contains(&from.id) || (*is_empty && is_spent) {

@@ -52,7 +52,7 @@ pub fn prepare(
 
     // If a learner that is far behind became a voter, it could raise the quorum, but could not
     // acknowledge new entries until it had caught up. The status and the membership are copies that
-    // are updated separately, so the status may not list the learner. The learner then counts as
+    // are updated separately, so the status might not list the learner. The learner then counts as
     // having no entries.
     strict::check_learner_ready(matched(id).unwrap_or(0), own)?;
 

@@ -46,7 +46,8 @@ pub async fn renew(shared: &Shared, host: &dyn Host, ids: &[LeaseId]) -> Option<
 fn try_renew(shared: &Shared, ids: &[LeaseId]) -> Option<Attempt> {
     // Look up which of these leases have a grant or a revocation that is in the log but not applied
     // yet (*pending*). The lookup must precede the renewal. In the other order, an entry could be
-    // applied in between: the renewal would miss its effect, and the lookup would miss the entry.
+    // applied in between: the renewal would not see the entry's effect, and the lookup would not
+    // find the entry.
     let applied = shared.state.applied();
     let is_pending = |change| shared.raft.leases.is_pending(change, applied);
     let pending_changes =

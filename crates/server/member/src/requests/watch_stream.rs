@@ -36,8 +36,8 @@ impl WatchStream {
         let (current, compacted) = self.shared.summary.revisions();
         let start = Start { revision, current, compacted };
 
-        // The response is queued while the table of watchers is locked, so that the client gets it
-        // before any event of the new watcher.
+        // The response is queued while the table of watchers is locked, so that the client gets the
+        // response before any event of the new watcher.
         let hub = self.hub();
         let mut table = hub.lock_table();
         let created = table.watchers.create(self.id, wanted, spec, start);
@@ -77,9 +77,9 @@ impl WatchStream {
         }
     }
 
-    /// Cancels the watcher `id`, because the user lacks the permission to read one of its
-    /// responses. `later` are the responses after that one which the caller has already taken from
-    /// the queue.
+    /// Cancels the watcher `id`, because the user lacks the permission to read one of the watcher's
+    /// responses. `later` holds the responses that follow the denied response and that the caller
+    /// has already taken from the queue.
     pub fn revoke(&self, id: i64, later: &[WatchItem]) {
         // If the client has already cancelled the watcher, it may have reused the ID for a new
         // watcher, which must not be cancelled.

@@ -13,8 +13,8 @@ const APPLICANTS_MAX: usize = 32;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The queue of members without data that have asked this leader to add them to the cluster. Each
-/// of their requests triggers one attempt to add them. The applicant learns the result of the
-/// attempt from the response to its next request.
+/// request from an applicant triggers one attempt to add that applicant. The applicant learns the
+/// result of the attempt from the response to its next request.
 #[derive(Default)]
 pub(crate) struct Applicants(Mutex<VecDeque<Applicant>>);
 
@@ -71,8 +71,8 @@ impl Applicants {
     }
 
     /// Records the result of an attempt to add the applicant `id`. `obstacle` says why the attempt
-    /// failed, and is returned to the applicant's next request. Does nothing if the applicant has
-    /// been forgotten during the attempt (see [`IDLE_TIMEOUT`]).
+    /// failed, and is sent in the response to the applicant's next request. Does nothing if the
+    /// applicant has been forgotten during the attempt (see [`IDLE_TIMEOUT`]).
     pub(crate) fn report(
         &self,
         id: NodeId,

@@ -43,11 +43,11 @@ pub struct Archiving {
 }
 
 /// What the `Archive` and `Bases` steps have reported. No request to the object store is made while
-/// this is locked.
+/// this status is locked.
 #[derive(Default)]
 struct Status {
-    /// When this member became the writer, or last stored an object; `None` if it is not the
-    /// writer.
+    /// When this member became the writer, or last stored a segment or a mark; `None` if it is not
+    /// the writer.
     worked_at: Option<Instant>,
     history: Option<HistoryId>,
     /// The copy of the database from which a restore of the newest state would start. The writer
@@ -98,9 +98,9 @@ pub struct ArchiveStatus {
     pub unix_ms: u64,
     /// What is wrong; empty if nothing is.
     pub error: String,
-    /// The number of failures since the start.
+    /// The number of failures since this member started.
     pub failures: u64,
-    /// The size of all objects that were written since the start.
+    /// The size of all objects that were written since this member started.
     pub stored_bytes: u64,
 }
 
@@ -114,11 +114,11 @@ pub struct ChainReport {
     pub(crate) base: Option<BaseId>,
     /// Set while the writer cannot start appending to a history, because the store rejects writes.
     /// The store may be full, and deleting expired objects may make room. So this field names the
-    /// newest history of this member's log, from which `Bases` keeps deleting expired objects.
+    /// newest history of this member's log, from which `Bases` continues to delete expired objects.
     pub(crate) waits_for_room: Option<HistoryId>,
-    /// The chain needs a new base while `Bases` has written fewer bases than this, counted by its
-    /// `ToArchive::BaseWritten` messages. A plain flag would not do: a report that still has the
-    /// flag set could arrive just after the base was written, and cause a second base.
+    /// The chain needs a new base while `Bases` has written fewer bases than this number, counted
+    /// by its `ToArchive::BaseWritten` messages. A plain flag would not do: a report that still has
+    /// the flag set could arrive just after the base was written, and cause a second base.
     pub(crate) bases_needed: u64,
 }
 
@@ -346,7 +346,8 @@ impl Archiving {
 
 impl Status {
     /// Returns the error message for an archive in which a restore would not choose this cluster's
-    /// history. The crate `diagnosis` recognises the message by its first words, so keep them.
+    /// history. The crate `diagnosis` recognises the message by its first words, so do not change
+    /// those words.
     fn ambiguity(&self) -> Option<String> {
         let (own, rival) = self.history.zip(self.rivals.last())?;
         Some(format!(

@@ -37,8 +37,8 @@ impl Changes {
     pub(crate) fn wait(&self, waker: &Waker) {
         *self.waiting.lock() = Some(waker.clone());
 
-        // If a change came before the waker was stored, `note` had no waker to call, so it is
-        // called here.
+        // If a change came before the waker was stored, `note` had no waker to call, so the waker
+        // is called here.
         if self.has_changed.load(Ordering::Acquire) {
             self.wake();
         }

@@ -1,6 +1,6 @@
 //! The hashes of the most recent compactions. Each compaction hashes the history up to its revision
 //! as it was before any row was deleted. A client that asks for the hash at such a revision gets
-//! the stored one, and members compare these hashes to find out whether their data differs.
+//! the stored hash, and members compare these hashes to find out whether their data differs.
 //!
 //! Source:     internals/peer-protocol.md.
 
@@ -11,7 +11,7 @@ use types::Revision;
 /// Number of hashes that are kept, as in etcd.
 const KEPT: usize = 10;
 
-/// The hashes of the last compactions of this process, the newest first.
+/// The hashes of the most recent compactions of this process, the newest first.
 #[derive(Default)]
 pub struct CompactionHashes(Mutex<Vec<Kept>>);
 

@@ -15,7 +15,7 @@ const NONBLOCKING_VALUES_MAX: usize = 32;
 
 /// Reads values by revision for callers that hold the lock on the replicated state.
 pub struct OverlayHistory<'a> {
-    /// The applied changes that are held in memory, and that `view` may not have yet.
+    /// The applied changes that are held in memory, and that `view` might not have yet.
     pub overlay: &'a Overlay,
     /// A view of the database. Take the view while holding the lock that guards `overlay`. An older
     /// view could lack rows that a commit has since moved from the overlay to the database.

@@ -1,7 +1,7 @@
 //! The lease deadlines and checkpoints that this member keeps while it is the leader.
 //!
 //! A *checkpoint* is a log entry's record of the remaining time of a lease. The next leader
-//! continues from it, instead of granting the full TTL again.
+//! continues from that time, instead of granting the full TTL again.
 //!
 //! Owns:       the state of the crate `lease` for one term.
 //! Uses:       the role that raft has published.
@@ -73,8 +73,8 @@ impl Leasing {
             return;
         }
 
-        // Both tables are built before `leading` is locked, because the `Raft` step takes that lock
-        // too, and must not wait while all leases are visited.
+        // `deadlines` and `checkpoints` are built before `leading` is locked, because the `Raft`
+        // step takes that lock too, and must not wait while all leases are visited.
         let deadlines = Deadlines::new(table, millis(grace));
         let checkpoints = Checkpoints::new(table, self.forgotten.lock().clone());
 
@@ -114,7 +114,7 @@ impl Leasing {
                 }
                 Local::LeaseCheckpointed { id, remaining_seconds } => {
                     self.forgotten.lock().remove(&id);
-                    // This leader may not have proposed the checkpoint (a logged remaining TTL)
+                    // This leader might not have proposed the checkpoint (a logged remaining TTL)
                     // itself: a former leader that runs Go's etcd may have forwarded the proposal.
                     // So every applied checkpoint is recorded, and the lease's next renewal clears
                     // it. A remaining time of 0 means that the entry clears the checkpoint.
@@ -142,7 +142,7 @@ impl Leasing {
                 // The log may have a checkpoint with the remaining TTL of this lease. The next
                 // leader would continue from that TTL, and let the renewed lease expire too early.
                 // So the renewal is confirmed only after a log entry has cleared the checkpoint.
-                // The guard has side effects: `renewed` cancels the lease's next scheduled
+                // The match guard has side effects: `renewed` cancels the lease's next scheduled
                 // checkpoint, and asks for the clearing if one is needed.
                 Renewal::Renewed(_) if !leading.checkpoints.renewed(*id) => {
                     needs_batch = true;

@@ -117,7 +117,7 @@ impl RaftState {
         self.details.lock().status.clone()
     }
 
-    /// Returns when this member learned of the last election.
+    /// Returns the time at which this member learned of the latest election.
     pub fn leader_elected(&self) -> Option<Instant> {
         self.details.lock().leader_elected
     }
@@ -128,7 +128,7 @@ impl RaftState {
         self.details.lock().leader_changes.partition_point(|at| *at + window > now)
     }
 
-    /// Returns when this member last lost a leader without knowing the next one.
+    /// Returns the time at which this member last lost a leader without knowing the next leader.
     pub fn leaderless_since(&self) -> Option<Instant> {
         self.details.lock().leaderless_since
     }
@@ -143,7 +143,7 @@ impl RaftState {
         self.details.lock().status.as_ref().map_or(LogIndex(0), |status| status.first_index)
     }
 
-    /// Returns the size of the log since the last compaction.
+    /// Returns the size in bytes of the entries that raft's log compaction has not dropped yet.
     pub(crate) fn log_bytes(&self) -> u64 {
         self.log_bytes.load(Ordering::Acquire)
     }
@@ -158,7 +158,7 @@ impl RaftState {
         self.disk_lagged.store(true, Ordering::Release);
     }
 
-    /// Publishes a new view, and returns the one before.
+    /// Publishes a new view, and returns the previous view.
     pub(crate) fn replace_view(&self, view: RaftView, now: Instant) -> RaftView {
         // The time at which the leader was lost is stored before the view is published, so that a
         // thread that sees the view without a leader also sees that time.

@@ -1,4 +1,4 @@
-//! The releases that the other members run.
+//! The software releases that the other members run.
 //!
 //! Owns:       the row `etchV2Meta/releases`, which remembers the release of a member that is down,
 //!             even after this member restarts.

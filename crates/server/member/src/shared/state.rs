@@ -35,7 +35,7 @@ const PAGE_BYTES: u64 = 4096;
 pub struct Published {
     /// The replicated state.
     pub machine: Machine,
-    /// Its changes that are not committed to the database file yet.
+    /// The changes to `machine` that are not committed to the database file yet.
     pub overlay: Overlay,
     /// Proof that all applied entries are durable in the log.
     pub(crate) receipt: Receipt,
@@ -151,8 +151,8 @@ impl State {
         self.read()
     }
 
-    /// Like [`State::blocking_read`], but without the check of the thread. It is for the steps,
-    /// which may block because the executor has threads reserved for them.
+    /// Like [`State::blocking_read`], but without the check of the thread. This method is for the
+    /// steps, which may block because the executor has threads reserved for them.
     #[inline]
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, Published> {
         self.published.read()
@@ -171,7 +171,8 @@ impl State {
 
     /// Returns the log positions at which the term rises by more than one, as recorded in the
     /// database. Members compare these positions to tell whether their logs have diverged. The list
-    /// is empty if the database cannot be read, or if its record of them is missing or outdated.
+    /// is empty if the database cannot be read, or if its record of these positions is missing or
+    /// outdated.
     pub(crate) fn term_jumps(&self) -> types::TermJumps {
         let source = super::history::ViewSource { view: &*self.view(), threads: 1 };
         apply::read_term_jumps(&source).unwrap_or_default()

@@ -113,7 +113,8 @@ pub struct Stats {
     pub quota_compactions: Count,
     /// The revision of the last compaction that this member proposed to stay under its quota.
     pub quota_compacted_revision: Count,
-    /// When `quota_compacted_revision` was written, in Unix seconds; 0 if unknown.
+    /// The time of the write that created the revision in `quota_compacted_revision`, in Unix
+    /// seconds; 0 if unknown.
     pub quota_compacted_seconds: Count,
     /// 1 while the database is being defragmented.
     pub defragmenting: Count,

@@ -1,5 +1,6 @@
 //! A copy of the few values in the replicated state that raft, the peer streams and client streams
-//! need. One entry can keep that state locked for seconds, and they must not wait for it.
+//! need. One entry can keep that state locked for seconds, and these readers must not wait for the
+//! lock.
 //!
 //! Invariants: the copy is updated before the replicated state is unlocked.
 

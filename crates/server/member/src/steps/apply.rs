@@ -116,8 +116,8 @@ impl Step for Apply {
         self.continue_delete(host);
 
         // A change of the cluster version demands a raft snapshot, which cannot begin while another
-        // snapshot is being written. Snapshots normally begin after an entry is applied, but no
-        // further entry may come. So the demanded snapshot is retried on every run.
+        // snapshot is being written. Snapshots normally begin after an entry is applied, but there
+        // might be no further entry. So the demanded snapshot is retried on every run.
         if self.snapshots.is_demanded() {
             let applied = self.shared.state.read().machine.applied_index();
             self.begin_snapshot_if_due(applied, host);
@@ -149,7 +149,7 @@ impl Step for Apply {
     }
 
     /// Writes the remaining tombstones of all large deletes. `Flush` commits nothing while a delete
-    /// is unfinished, so it would otherwise skip its last commit before the member stops.
+    /// is unfinished, so it would otherwise skip its final commit before the member stops.
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         self.finish_deletes(host);
         Ok(())
@@ -293,8 +293,8 @@ impl Apply {
                 // Readers wait for the state lock, so no further entry is applied once the lock has
                 // been held for `CHUNK_TIME`. The chunk also ends at a put whose key still needs a
                 // tombstone from an unfinished large delete (`can_apply`). The first entry always
-                // passes: it is a normal entry, and the caller has written the tombstones that it
-                // needs.
+                // passes: it is a normal entry, and the caller has written the tombstones that the
+                // entry needs.
                 let is_late = started - began > CHUNK_TIME;
                 if entry.entry_type != EntryType::Normal || is_late || !machine.can_apply(entry) {
                     break;

@@ -124,9 +124,10 @@ impl Archive {
                 let round_due = began + self.interval(had_quorum);
                 let check_due = self.writer.check_due(now);
 
-                // Under load, the next round is due as soon as the last round ends, so the writer
-                // would never get to check the store for missing objects. To prevent this, one step
-                // of the check may run after each round, even if the next round is already due.
+                // Under load, the next round is due as soon as the previous round ends, so the
+                // writer would never get to check the store for missing objects. To prevent this,
+                // one step of the check may run after each round, even if the next round is already
+                // due.
                 let may_check = now < round_due || !has_checked;
                 if may_check && check_due.is_some_and(|due| due <= now) {
                     self.round = Round::Over { began, had_quorum, has_checked: true };
@@ -234,7 +235,8 @@ impl Step for Archive {
         }
 
         // This member has just become the writer, or stopped being the writer. Other members write
-        // to the store while this member does not, so discard what it knew about the store.
+        // to the store while this member does not, so discard what this member knew about the
+        // store.
         if self.role.is_writer != was_writer {
             self.writer.reporter.set_writer(self.role.is_writer);
             self.writer.log = Log::new(&self.shared, self.pace);
@@ -248,8 +250,8 @@ impl Step for Archive {
         Ok(if let Next::At(at) = next { Next::At(at.min(decide_at)) } else { next })
     }
 
-    /// At shutdown, uploads the applied entries that are not archived yet, unless the last request
-    /// to the store has failed.
+    /// At shutdown, uploads the applied entries that are not archived yet, unless the latest
+    /// request to the store has failed.
     fn finish(&mut self, _: &dyn Host) -> Result<(), FatalError> {
         if self.writer.is_appending() && self.failure.is_none() {
             let goal = self.writer.log.goal(None);

@@ -51,8 +51,8 @@ pub(super) fn list(
             return ControlFlow::Break(());
         };
 
-        // This revision is that of a large delete which is still writing its tombstones, or a later
-        // one. The scan stops here, so that the client does not get only a part of the delete.
+        // This row belongs to a large delete that is still writing its tombstones, or to a later
+        // revision. The scan stops here, so that the client does not get only a part of the delete.
         if at.main.0 > kept.complete {
             return ControlFlow::Break(());
         }

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, MutexGuard};
 
-/// Uncommitted rows are multiplied by this factor to estimate their size in the database, where
-/// they can take that much more space in pages.
+/// The size of uncommitted rows is multiplied by this factor to estimate their size in the
+/// database, whose pages can take that many times the space.
 const PAGE_FACTOR: u64 = 2;
 /// The size of writes that are admitted but not finished (*in flight*) is multiplied by this
 /// factor, to leave room for the writes that the other members admit at the same time.
@@ -73,8 +73,8 @@ impl Gate {
     }
 
     /// Admits a write of `bytes` if the database would stay within `limit`. `used` is the current
-    /// size of the database, and `uncommitted` is the size of the applied rows that it does not
-    /// have yet.
+    /// size of the database, and `uncommitted` is the size of the applied rows that the database
+    /// does not have yet.
     pub fn reserve(
         &self,
         bytes: u64,

@@ -1,8 +1,8 @@
-//! The lease grants and revocations that are in a leader's log, but may not be applied yet.
+//! The lease grants and revocations that are in a leader's log, but might not be applied yet.
 //!
 //! A faster follower may apply such an entry, and respond to its client, before the leader has
 //! applied it. If the client then renews its new lease, the leader must not respond "not found".
-//! Likewise, it must not renew a lease whose revocation a client has seen succeed.
+//! Likewise, the leader must not renew a lease whose revocation a client has seen succeed.
 //!
 //! Invariants: an entry is recorded here before it can be committed. Entries of earlier terms need
 //!             not be recorded, because a leader renews no lease until it has applied them.
@@ -39,7 +39,7 @@ impl LeaseChange {
     }
 }
 
-/// The lease grants and revocations that this leader has appended to its log, but may not have
+/// The lease grants and revocations that this leader has appended to its log, but might not have
 /// applied yet. Each is mapped to the index of the last entry that contains it. The map needs no
 /// size limit, because raft limits the number of unapplied entries.
 #[derive(Default)]

@@ -66,7 +66,7 @@ mod tests {
             (None, 0, false),
             (Some(0), 0, false),
             (None, 2, false),
-            // The member has just become leader. Entries that it acknowledged before a crash may
+            // The member has just become leader. Entries that it acknowledged before a crash might
             // not be applied yet.
             (Some(3), 2, false),
             (Some(3), 3, true),

@@ -12,7 +12,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// If raft does not run for more than this many ticks, it counts as delayed. By then the
+/// If more than this many tick intervals pass without a tick, raft counts as delayed. By then the
 /// other members may be about to elect a new leader.
 const MISSED_TICKS_MAX: u32 = 3;
 

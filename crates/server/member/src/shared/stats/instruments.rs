@@ -160,8 +160,8 @@ impl<B: Bounds> Times<B> {
 
     /// Counts one duration.
     pub fn observe(&self, time: Duration) {
-        // Only one bucket is counted; `cumulative` adds them up. A duration above the last bound
-        // shows only in the total.
+        // Only one bucket is incremented; `cumulative` adds up the buckets. A duration above the
+        // last bound shows only in the total.
         let mut bound = B::FIRST;
         for bucket in self.buckets.iter().take(B::COUNT) {
             if time <= bound {

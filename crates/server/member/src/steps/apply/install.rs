@@ -55,8 +55,9 @@ impl Apply {
         let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
         host.observe(Observed::Installed(&machine, &restored.notes));
 
-        // The received database has the sender's rows about how its data directory was created and
-        // which releases its peers run. The next commit overwrites them with this member's values.
+        // The received database has rows that record how the sender's data directory was created
+        // and which releases the sender's peers run. The next commit overwrites these rows with
+        // this member's values.
         restored.ops.push(boot::adoption_op(self.is_adopted));
         self.shared.releases.database_replaced();
 

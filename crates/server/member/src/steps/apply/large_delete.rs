@@ -49,7 +49,7 @@ impl LargeDeletes {
 
 impl Apply {
     /// Schedules the steps of a delete that has yet to write tombstones for `keys` keys. `events`
-    /// are the changes that its entry has already made.
+    /// are the changes that the delete's entry has already made.
     #[cold]
     pub(super) fn begin_delete(&mut self, revision: Revision, keys: usize, events: Vec<Event>) {
         let deletes = self.large_deletes.get_or_insert_with(|| LargeDeletes {
@@ -75,8 +75,8 @@ impl Apply {
         while keys < self.settings.store.keys_at_once.max(1)
             && let Some(deleted) = self.delete_step(None, host)
         {
-            // A step deletes no key if all keys that it visits have tombstones already. It has
-            // taken time nevertheless, so it counts as one key.
+            // A step deletes no key if all keys that it visits have tombstones already. The step
+            // has taken time nevertheless, so it is counted as if it had deleted one key.
             keys += deleted.max(1);
         }
     }
@@ -87,7 +87,8 @@ impl Apply {
     }
 
     /// Prepares for an entry that may put keys which an unfinished delete covers. The tombstone of
-    /// such a key must precede the put, so it is written now, ahead of the delete's regular steps.
+    /// such a key must precede the put, so the tombstone is written now, ahead of the delete's
+    /// regular steps.
     pub(super) fn delete_blocking_keys(&mut self, entry: &Entry, host: &dyn Host) {
         if self.large_deletes.is_some() {
             let keys = self.shared.state.read().machine.blocking_keys(entry);
@@ -159,7 +160,7 @@ impl Apply {
             Some(ApplyJob::Entries(..)) => is_full || deletes.events.len() >= DELETES_MAX,
             Some(ApplyJob::CompactRows(..)) => is_full,
             // A snapshot replaces the store. The deletes could never finish after that, and the
-            // watch events behind them would be held back forever.
+            // watch events of later revisions would be held back forever.
             Some(ApplyJob::Install(..)) => true,
             Some(ApplyJob::CompactFinish(..) | ApplyJob::V2Watch(_)) | None => false,
         };

@@ -21,8 +21,8 @@ const UNKNOWN_WRITE_BYTES: i64 = 1;
 /// The alarm is proposed at most once in this interval.
 const ALARM_INTERVAL: Duration = Duration::from_millis(100);
 /// Raft is woken after this many applied entries. Raft passes on at most `APPLIED_LAG_MAX` entries
-/// beyond the last applied index that it knows. So it must learn the new applied index before apply
-/// has run out of entries.
+/// beyond the last applied index that it knows. So raft must learn the new applied index before
+/// apply has run out of entries.
 const UNREPORTED_ENTRIES_MAX: u64 = limits::APPLIED_LAG_MAX / 2;
 
 impl Apply {
@@ -193,8 +193,8 @@ impl Apply {
 
         // A member that catches up applies writes faster than it compacts them, and may exceed its
         // quota for a while. An alarm would then stop the writes of the whole cluster. So with
-        // `--compact-before-quota`, the alarm is raised only if live data fills the quota, so that
-        // no compaction can help. `Gate::is_lifted` reports that case.
+        // `--compact-before-quota`, the alarm is raised only if live data fills the quota, in which
+        // case no compaction can help. `Gate::is_lifted` reports that case.
         if shared.options.policies.compacts_before_quota && !shared.quota.gate.is_lifted() {
             return;
         }

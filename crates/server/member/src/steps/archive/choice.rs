@@ -63,8 +63,9 @@ pub(super) struct Chooser {
     /// because it would have a gap.
     pub(super) lost_index: LogIndex,
     /// Set only with `--force-new-cluster`: the applied index when this process first chose a
-    /// history. It is at or after the first entry that this process appended. New histories record
-    /// it in a `Recovered` label, which tells them apart from the old cluster's histories.
+    /// history. This index is at or after the first entry that this process appended. New histories
+    /// record the index in a `Recovered` label, which tells them apart from the old cluster's
+    /// histories.
     forced_at: Option<LogIndex>,
     random: u32,
 }
@@ -178,8 +179,9 @@ impl Chooser {
                 // The history has the same log, but was written at other addresses. So this cluster
                 // may be a copy, and the original may still be running. A `Follows` label would
                 // declare this cluster the successor: restores would skip the original's history,
-                // and this member would delete it after `--archive-retention`. Instead, a new
-                // history gets a `Recovered` label, which only records where its data came from.
+                // and this member would delete that history after `--archive-retention`. Instead, a
+                // new history gets a `Recovered` label, which only records where its data came
+                // from.
                 let is_new_history = choice.tail.last.is_none();
                 if is_new_history {
                     choice.add(Label::Recovered(self.cluster, end));
@@ -207,8 +209,8 @@ impl Chooser {
         }
 
         // An idle cluster uploads a periodic sign of life (a *mark*). To tell whether a cluster is
-        // still running, a restore must know how long to wait for the next mark. It assumes the
-        // default interval, so only a longer interval needs a label.
+        // still running, a restore must know how long to wait for the next mark. The restore
+        // assumes the default interval, so only a longer interval needs a label.
         let interval = self.options.pace.idle_interval();
         if interval > ArchivePace::default().idle_interval() {
             choice.add(Label::Interval(millis(interval)));
@@ -261,8 +263,8 @@ impl Chooser {
         // etch 0.4 recorded no addresses. Its histories count as written at the current addresses,
         // unless the cluster is known to have moved. A cluster of one member can know this in two
         // ways. On its first start at a new address, its peer URLs differ from those of the
-        // previous start. It then begins a new history with a `Recovered` label, and on later
-        // starts, that label shows the move.
+        // previous start. The cluster then begins a new history with a `Recovered` label, and on
+        // later starts, that label shows the move.
         let moved = Label::Recovered(self.cluster, candidate.tail.index());
         let is_alone = self.shared.state.read().machine.membership().members.len() == 1;
         let has_moved = (self.options.has_moved && is_alone)
@@ -363,8 +365,8 @@ impl Chooser {
 
         match &self.own {
             // This process has written the history before, so store any of its labels that are
-            // missing. If the archive's file system was unmounted for a while, they may have gone
-            // into the directory under the mount point, where the mount hides them again.
+            // missing. If the archive's file system was unmounted for a while, the labels may have
+            // gone into the directory under the mount point, where the mount now hides them.
             Some((own, labels)) if own == id => {
                 labels.0.iter().for_each(|label| choice.add(*label))
             }
@@ -394,9 +396,10 @@ impl Chooser {
 
         // To continue this history later, a member must find the last entry of the history's last
         // segment in its own log. If the history began at the current index, it would have no
-        // segment until the next write. So it begins just before the newest request that is already
-        // in the log, and that request becomes its first segment right away. If none of the last
-        // few entries is a readable request, the history begins at the current index after all.
+        // segment until the next write. So the history begins immediately before the newest request
+        // that is already in the log, and that request becomes its first segment right away. If
+        // none of the last few entries is a readable request, the history begins at the current
+        // index after all.
         let index = log.newest_request(goal).map_or(goal.index, |first| LogIndex(first.0 - 1));
 
         let forced = self.forced_at.map(|index| Label::Recovered(self.cluster, index));

@@ -90,13 +90,13 @@ impl Clocks {
         if votes.len() % 2 == 0 && self.doubt_ms == 0 {
             // With an even number of clocks, half may show one time and half another, for example
             // when one of three members is down. If the previous poll had a clear result, it breaks
-            // the tie: its median, plus the time elapsed since, counts as one more clock.
+            // the tie: its median, plus the time elapsed since that poll, counts as one more clock.
             votes.extend(self.behind_median(unix_ms, now));
         }
 
         // An even number of votes has two middle values, and either could be the true time. The
         // value nearer to this member's clock is used as the median. `doubt_ms` records how far the
-        // other value is from it.
+        // other value is from the median.
         votes.sort_unstable();
         let mut middle = [votes[(votes.len() - 1) / 2], votes[votes.len() / 2]];
         middle.sort_by_key(|it| it.unsigned_abs());

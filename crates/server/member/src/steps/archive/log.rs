@@ -17,8 +17,8 @@ use crate::steps::handles::ArchiveHandles;
 /// A new history begins with the newest request in the log. This is how many entries are searched
 /// for that request, going back from the last applied entry.
 const LOOKBACK_ENTRIES: usize = 8;
-/// Maximum number of timestamps kept for entries not yet archived: one per second for a day. Later
-/// entries get the time at which they are archived.
+/// Maximum number of timestamps kept for entries not yet archived: one per second for a day. Beyond
+/// this limit, further entries get the time at which they are archived.
 const SEEN_MAX: usize = 86_400;
 
 /// The point up to which the writer is to archive the log next: the last entry that was applied at
@@ -116,7 +116,7 @@ impl Log {
 
         // A member that has just become the writer makes its first records before it has compared
         // its clock with the peers' clocks. Those records keep their time, and get the clock errors
-        // that have been measured since.
+        // that have been measured in the meantime.
         for seen in times.iter_mut().filter(|seen| seen.behind_ms.is_none()) {
             *seen = Seen { unix_ms: seen.unix_ms, ..self.seen_now(LogIndex(seen.index)) };
         }
