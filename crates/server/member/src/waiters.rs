@@ -5,7 +5,7 @@
 //! their waits through [`Waiters`]. Only the `Raft` and `Apply` steps report outcomes, each through
 //! an end that it owns exclusively.
 //!
-//! A read is *parked* when raft has confirmed its commit index and it waits only for apply.
+//! A read is *parked* when raft has confirmed its read index, and the read waits only for apply.
 
 mod apply_end;
 mod delivery;
@@ -67,10 +67,11 @@ struct Tables {
     term: Term,
     /// The last known leader; `None` before the first leader is known.
     leader: Option<NodeId>,
-    /// The member whose process exited while it was the leader. Entries that only this member had
-    /// received are lost.
+    /// The member whose process exited while it was the leader. Entries that only the exited leader
+    /// had received are lost.
     exited_leader: Option<NodeId>,
-    /// The member that was removed last. If it led, entries that only it had received are lost.
+    /// The member that was removed most recently. If it was the leader, entries that only it had
+    /// received are lost.
     removed: Option<NodeId>,
     stopped: bool,
 }

@@ -3,8 +3,8 @@
 //! A base is a copy of the database, from which a restore replays the later entries. A digest is a
 //! hash of the rows at one index. Both belong to a history: an unbroken stretch of one log.
 //!
-//! Never:      spools a base on the member's disk. It reads one view of the database, whose pages
-//!             cannot be reused meanwhile, and so gives up if the store is too slow.
+//! Never:      spools a base on the member's disk. The step reads one view of the database, whose
+//!             pages cannot be reused meanwhile, and so gives up if the store is too slow.
 //! Source:     docs/decisions/0069-archive.md.
 
 mod expiry;
@@ -52,7 +52,8 @@ pub struct Bases {
     chain: ChainReport,
     /// The index of the last entry that the `Archive` step has uploaded.
     appended: LogIndex,
-    /// The size of all entries archived since the start, before compression.
+    /// The size of all entries that this member has archived since its process started, before
+    /// compression.
     entry_bytes: u64,
     bases_written: u64,
 }
@@ -248,8 +249,9 @@ impl Bases {
         let may_retry = matches!(&self.stage, Stage::Uploading(upload) if upload.may_retry());
 
         // An upload holds a view of the database, whose pages cannot be reused meanwhile. So after
-        // a few failures the upload is abandoned, and the next attempt waits longer. The longer
-        // wait also applies if no upload is running, because deleting expired objects has failed.
+        // a few failures the upload is abandoned, and the next attempt waits longer. If no upload
+        // is running, the error came from deleting expired objects, and the longer wait applies
+        // too.
         if !may_retry {
             let stage = std::mem::replace(&mut self.stage, Stage::Idle);
             self.respond(&Err(error.clone()));

@@ -29,14 +29,16 @@ const READERS_POLL: Duration = Duration::from_millis(10);
 /// How long a compaction waits for watch streams to read the previous values of their queued
 /// events. If a client is slower than this, it gets those events without `prev_kv`, as in etcd.
 const WATCH_QUEUES_TIMEOUT: Duration = Duration::from_secs(1);
-/// A batch ends with the row that takes it over this size, however few rows it has.
+/// A batch ends with the row that brings its size to this limit or beyond, even if the batch has
+/// few rows.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Once the batches that delete rows total this many bytes, a compaction waits for a commit. A
 /// deletion takes little memory until it is committed, so many could pile up. But committing a
 /// deletion is expensive: it reads the row and rewrites the rest of its page.
 const UNCOMMITTED_BYTES_MAX: usize = 32 << 20;
 
-/// Reads the rows of compactions in batches, and passes them to apply, which deletes them.
+/// Reads the rows of compactions in batches, and passes the obsolete rows to `Apply`, which deletes
+/// them.
 pub struct Compact {
     shared: CompactHandles,
     /// Revisions of the unfinished compactions. The first one is in progress.
@@ -118,7 +120,8 @@ impl Compact {
         now < since + WATCH_QUEUES_TIMEOUT && watch.needs_rows_before(at)
     }
 
-    /// Reads and hashes the next rows of the compaction at `at`, and has them deleted.
+    /// Reads and hashes the next rows of the compaction at `at`, and asks `Apply` to delete the
+    /// obsolete rows among them.
     fn next_batch(
         &mut self,
         host: &dyn Host,

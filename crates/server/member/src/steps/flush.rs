@@ -1,7 +1,8 @@
 //! The step that owns the database file.
 //!
 //! Applied rows wait in the overlay, in memory, until a commit takes them. A capture is a request
-//! for the state and a view of the database at the same index, as a snapshot or a backup needs.
+//! for the state and a view of the database at the same index. Snapshots and backups need a
+//! capture.
 //!
 //! Invariants: the rows of an entry and its index are committed together, and only when the entry
 //!             is synced in the local log. So the file never gets ahead of the log.
@@ -164,8 +165,8 @@ impl Flush {
         self.schedule.end(now);
 
         // A request in `captures` may be waiting for the log replay to end, and a defragmentation
-        // for a reader to release an old view of the database. No message reports either event, so
-        // another attempt is scheduled.
+        // may be waiting for a reader to release an old view of the database. No message reports
+        // either event, so another attempt is scheduled.
         if !self.captures.is_empty() || self.defragment.is_pending() {
             self.schedule.plan(Urgency::Soon, now);
         }
@@ -190,7 +191,7 @@ impl Flush {
         self.shared.stats.defragmenting.set(u64::from(self.defragment.is_wanted()));
 
         if let Some((result, clients)) = finished {
-            // The client may have disconnected, so the warning also goes to the log.
+            // The client may have disconnected, so the warning also goes to the server log.
             if result == Defragmented::WithoutErasing {
                 tracing::warn!("{}", Defragmented::NOT_ERASED);
             }
@@ -225,7 +226,7 @@ impl Step for Flush {
 
     fn receive(&mut self, message: ToFlush) {
         // `Changed` only wakes this step, which then reads from the shared state how soon to
-        // commit. Every other message asks for a commit at once.
+        // commit. All other messages ask for an immediate commit.
         self.is_hurried |= !matches!(message, ToFlush::Changed);
         match message {
             ToFlush::Hurry | ToFlush::Changed => {}

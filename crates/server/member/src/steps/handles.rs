@@ -49,8 +49,8 @@ macro_rules! type_of {
 }
 
 handles! {
-    /// Must not include `state`: applying a slow entry holds its lock, which would delay
-    /// heartbeats.
+    /// Must not include `state`: `Apply` holds the state lock during a slow entry, and waiting for
+    /// that lock would delay heartbeats.
     RaftHandles: local, options, tuning, clock, stats, raft, releases, summary, leasing, logins,
         ids, quota;
     /// Must not include `state`: applying a slow entry would delay the acknowledgements to the

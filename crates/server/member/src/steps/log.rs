@@ -94,8 +94,8 @@ impl Log {
             }
         }
 
-        // Only write here. The next run syncs the group, if raft requires that. A snapshot record
-        // does not depend on this, because `save_snapshot` has synced it already.
+        // Write without syncing. The next run syncs the group, if raft requires that. A snapshot
+        // record does not depend on this, because `save_snapshot` has synced it already.
         let began = self.shared.clock.now();
         let sync = false;
         self.wal.flush(sync)?;
@@ -107,7 +107,8 @@ impl Log {
         let LogWrite { number, entries, hard_state, received, must_sync, then } = write;
         // A crash may interrupt the installation of a snapshot from the leader. A restart can
         // finish the installation only if the `.snap` file and the log's record of that snapshot
-        // are durable. So the message that tells `Apply` to install it is sent after the sync.
+        // are durable. So the message that tells `Apply` to install the snapshot is sent after the
+        // sync.
         if let Some(snapshot) = received {
             let LogHandles { clock, stats, .. } = &self.shared;
             let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;

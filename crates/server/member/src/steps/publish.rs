@@ -13,7 +13,8 @@ use crate::watch::{Table, Waiting};
 /// Maximum number of revisions sent per acquisition of the watcher table's lock.
 const CHUNK_REVISIONS: usize = 64;
 
-/// Sends new events to v3 watchers, so that many watchers do not slow down `Apply`.
+/// Sends new events to v3 watchers. It is a separate step, so that a large number of watchers
+/// cannot slow down `Apply`.
 pub struct Publish {
     shared: PublishHandles,
     taken: Waiting,

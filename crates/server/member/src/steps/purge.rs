@@ -1,5 +1,5 @@
 //! Deletes the oldest log segments and snapshot files when there are more than `--max-wals` and
-//! `--max-snapshots` allow, and outdated received databases.
+//! `--max-snapshots` allow. Also deletes outdated database files that were received from a leader.
 //!
 //! Source:     docs/decisions/0067-write-less.md.
 
@@ -22,9 +22,9 @@ const TRUNCATE_PAUSE: Duration = Duration::from_millis(4);
 /// Maximum number of deleted segments that wait to be truncated. Further ones are freed at once.
 const DELETED_MAX: usize = 32;
 
-/// Deletes obsolete log segments and snapshot files, a fixed delay after startup or after a new
-/// snapshot. The space of a deleted segment is freed by truncating the file in small steps. While
-/// neither kind of work is pending, no timer is needed.
+/// Deletes obsolete log segments and snapshot files when a fixed delay has passed since startup or
+/// since a new snapshot. The space of a deleted segment is freed by truncating the file in small
+/// steps. While neither kind of work is pending, no timer is needed.
 pub(crate) struct Purge {
     delay: Duration,
     due: Option<Instant>,

@@ -32,7 +32,8 @@ use slow_disk::SlowLog;
 use ticker::Ticker;
 
 /// After a leader change, proposals that went to the former leader may still be applied. Their
-/// clients are told that the outcome is unknown only after this many election timeouts.
+/// clients are told that the outcome is unknown only after this many election timeouts. They may be
+/// told earlier if the former leader has exited or was removed.
 const SETTLE_TIMEOUTS: u32 = 3;
 
 /// Passes inputs and ticks to the consensus core, and executes its effects.
@@ -171,8 +172,8 @@ impl Step for Raft {
     fn finish(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         self.driver.step(Input::RecordCommit);
         let result = self.work(host);
-        // A stopped member must no longer act as the leader and only member of its cluster. The
-        // index argument is unused when the term is `None`.
+        // A stopped member must no longer act as the leader of a single-member cluster. The index
+        // argument is unused when the term is `None`.
         self.shared.raft.sole_member.set_sole_term(None, LogIndex(0));
         result
     }
@@ -247,7 +248,7 @@ impl Raft {
         let effects = self.driver.drain();
 
         // The only member of a cluster knows that its state is current without asking a quorum.
-        // With a second member, that is no longer true. So this status is updated before the
+        // With a second member, that is no longer true. So `sole_member` is updated before the
         // effects run, because an effect may tell a second member that it belongs to the cluster.
         let sole_term = if self.driver.has_peers() { None } else { self.driver.sole_term() };
         self.shared.raft.sole_member.set_sole_term(sole_term, self.driver.committed());
@@ -435,7 +436,7 @@ impl Raft {
                     let is_leader = role == Role::Leader;
                     self.role_changed(RaftView { term, leader, is_leader }, lost_leader);
                     host.send(Message::Duties(ToDuties::RoleChanged));
-                    // The choice of the member that writes the archive depends on the leader.
+                    // Which member writes the archive depends on which member is the leader.
                     if self.shared.options.archive.is_some() {
                         host.send(Message::Archive(ToArchive::Wake));
                     }
@@ -450,7 +451,8 @@ impl Raft {
                     lost_log::report_regained(self.shared.local, last);
                 }
                 // The leader lacks entries that this member knows to be committed. This member's
-                // files may hold the only copy, so it stops and leaves them unchanged.
+                // files may hold the only copy, so this member stops and leaves its files
+                // unchanged.
                 Effect::CommittedConflict { leader, first, last } => {
                     self.shared.raft.set_diverged();
                     let membership = self.shared.summary.membership();

@@ -53,8 +53,8 @@ impl Scrub {
         Self { shared: shared.clone(), snaps, stage: Stage::Pause, due: next_pass(shared) }
     }
 
-    /// Checks about `budget_bytes` more of the files. Returns the number of bytes checked, or
-    /// `None` when the scan of all files is complete.
+    /// Checks the next part of the files, roughly `budget_bytes` in size. Returns the number of
+    /// bytes checked, or `None` when the scan of all files is complete.
     fn advance(&mut self, budget_bytes: u64) -> Result<Option<u64>, ScrubError> {
         let ScrubHandles { options, state, .. } = &self.shared;
         let (bytes, next) = match &mut self.stage {

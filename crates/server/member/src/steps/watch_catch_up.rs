@@ -13,8 +13,8 @@ use crate::shared::history::RowReader;
 use crate::steps::handles::CatchUpHandles;
 use crate::watch::Table;
 
-/// Maximum number of watchers of closed streams removed per acquisition of the watcher table's
-/// lock. Removing this many takes about a millisecond.
+/// Maximum number of a closed stream's watchers that are removed per acquisition of the watcher
+/// table's lock. Removing this many takes about a millisecond.
 const REMOVED_AT_ONCE: usize = 1000;
 /// Maximum number of `prev_kv` lookups per acquisition of the state lock, which blocks writes.
 const LOOKUPS_AT_ONCE: usize = 2000;
@@ -44,8 +44,8 @@ impl CatchUp {
         let mut table = hub.lock_table();
         let Table { watchers, queues, ended } = &mut *table;
 
-        // A closed stream may have many watchers. They are removed in parts, so that others get the
-        // table's lock in between.
+        // A closed stream may have many watchers. They are removed in parts, so that other threads
+        // get the table's lock in between.
         if let Some(stream) = ended.last() {
             // `remove_some` returns true once the stream has no watcher left.
             if watchers.remove_some(*stream, REMOVED_AT_ONCE) {
@@ -88,7 +88,8 @@ impl CatchUp {
     fn send(&mut self, mut chunk: FetchedChunk, host: &dyn Host) -> Next {
         let hub = &self.shared.watch;
         let Table { watchers, queues, .. } = &mut *hub.lock_table();
-        // One call serves only a limited number of watchers, and returns true if others are left.
+        // One call serves only a limited number of watchers, and returns true if more watchers
+        // remain to be served.
         if watchers.catch_up(&mut chunk, &mut hub.sink(queues, &|| host.free_memory())) {
             self.stage = Some(Stage::Send(chunk));
         }

@@ -136,7 +136,7 @@ fn listed_key<'a>(
         None => return None,
     };
 
-    // The user need not be allowed to read the directory. Its name is a part of the requested key,
-    // so listing it reveals nothing else.
+    // The user need not be allowed to read the directory. The directory's name is a part of the
+    // requested key, so listing that name reveals nothing else.
     may_read(&request.key).then_some(listed)
 }

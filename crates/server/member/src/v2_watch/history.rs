@@ -50,7 +50,7 @@ impl EventRows {
     }
 
     /// Calls `visit` for the rows in ascending order of their index. Stops at the first index that
-    /// has no row and returns it, or returns the end of the range.
+    /// has no row and returns that index, or returns the end of the range.
     ///
     /// # Errors
     /// The database cannot be read, or `visit` returns `None`, which means that a row is malformed.

@@ -27,7 +27,7 @@ struct Waiting {
     bytes: AtomicUsize,
 }
 
-/// The end of a watcher's channel that the registry keeps to send events. The channel itself has no
+/// The sending end of a watcher's channel, which the registry owns. The channel itself has no
 /// limit, so call [`EventSender::has_room`] before sending.
 pub(super) struct EventSender {
     sender: UnboundedSender<Arc<V2Notice>>,
@@ -51,8 +51,8 @@ impl EventSender {
     }
 }
 
-/// The end of a watcher's channel that the connection keeps to receive events. Dropping it removes
-/// the watcher from the registry.
+/// The receiving end of a watcher's channel, which the connection owns. Dropping it removes the
+/// watcher from the registry.
 pub(super) struct EventReceiver {
     id: WatcherId,
     receiver: UnboundedReceiver<Arc<V2Notice>>,

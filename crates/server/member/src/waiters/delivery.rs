@@ -21,7 +21,8 @@ pub struct Outcome {
     /// delivered. The times are boxed because an outcome is moved many times.
     pub passage: Option<Box<StageTimes>>,
     /// Set if the key-value pairs of the reply must still be read from the database (see
-    /// [`apply::Response::Unread`]). This guard keeps their revision readable until it is dropped.
+    /// [`apply::Response::Unread`]). This guard keeps their revision readable until the guard is
+    /// dropped.
     pub open: Option<Box<OpenRevision>>,
 }
 

@@ -55,8 +55,8 @@ impl RaftEnd {
         self.0.fail_reads(ids, error);
     }
 
-    /// Records a new leader. If `process_ended` has reported that this member's process had exited,
-    /// the report no longer holds, and is forgotten.
+    /// Records a new leader. If `process_ended` has reported that the process of `leader` had
+    /// exited, the report no longer holds, and is forgotten.
     pub(crate) fn leader_found(&self, leader: NodeId) {
         let mut tables = self.0.lock();
         tables.leader = Some(leader);

@@ -1,5 +1,5 @@
-//! When entries were written and committed, so that a request can tell where its time went. Times
-//! are kept per batch of entries, until the batch is applied. No decision depends on them.
+//! Records when entries were written and committed, so that a request can tell where its time went.
+//! Times are kept per batch of entries, until the batch is applied. No decision depends on them.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

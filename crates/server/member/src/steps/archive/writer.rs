@@ -48,8 +48,8 @@ enum State {
     /// quorum has confirmed after the listing.
     Choosing(Vec<Candidate>),
     /// The writer has chosen a history, and stores its labels: empty objects whose names state
-    /// facts such as the encryption keys. They come first, so that a history never has data without
-    /// them.
+    /// facts such as the encryption keys. The labels are stored first, so that a history never has
+    /// data without them.
     Labelling(Box<Choice>),
     Appending(Box<Open>),
 }
@@ -65,7 +65,7 @@ struct Open {
     /// base and the entries after it. If it has written more since, it scans again.
     bases_written: u64,
     /// Set only if this member began the history. Another member may have begun a second history at
-    /// the same time, so the writer lists the histories again at this time.
+    /// the same time, so the writer lists the histories again once `survey_at` is reached.
     survey_at: Option<Instant>,
     /// Whether entries that had vanished from the store were already uploaded a second time. If a
     /// later scan finds entries missing, a new base is written instead. The flag stays set until
@@ -282,8 +282,8 @@ impl Open {
     }
 
     fn claim_safe(&self, shared: &ArchiveHandles, goal: &Goal) {
-        // Nothing is promised while the chain is being scanned or repaired, or if no quorum has
-        // confirmed the goal.
+        // No index is reported as safe while the chain is being scanned or repaired, or if no
+        // quorum has confirmed the goal.
         let (ChainState::Intact { .. }, Some(time)) = (&self.chain, goal.confirmed) else { return };
         assert_eq!(self.appender.end.until_ms, time.unix_ms, "an object names the goal's time");
         shared.archiving.note_safe(self.appender.end, time.instant);

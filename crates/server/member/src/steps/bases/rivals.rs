@@ -12,9 +12,9 @@ use crate::shared::archiving::{Archiving, Work};
 /// choosing this member's history.
 ///
 /// Listing the histories is cheap, and every check does it. Comparing them takes several requests
-/// per history. So every check compares them only for one `lag_max` (by default a minute) after
-/// `changed_at`. After that, they are compared once per `lag_max`. If the store lists at most one
-/// history, nothing is compared, and no rival is reported.
+/// per history. So they are compared at every check only until one `lag_max` (by default a minute)
+/// has passed since `changed_at`. After that, they are compared once per `lag_max`. If the store
+/// lists at most one history, nothing is compared, and no rival is reported.
 pub(super) struct RivalCheck {
     own: HistoryId,
     pub(super) due: Instant,

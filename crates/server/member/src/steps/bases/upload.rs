@@ -64,8 +64,8 @@ impl Upload {
         let revision = frozen.revision.0.cast_unsigned();
         let file_bytes = shared.state.sizes().total_bytes;
         // A read error becomes `None`, which differs from every result of a successful read. So if
-        // one read fails, no digest is written. If both fail, the compaction counts as finished,
-        // but `read_part` must then read the same bucket before a digest is stored.
+        // exactly one read fails, no digest is written. If both fail, the compaction counts as
+        // finished, but `read_part` must then read the same bucket before a digest is stored.
         let [scheduled, finished] = [&b"scheduledCompactRev"[..], b"finishedCompactRev"]
             .map(|key| view.get(Bucket::Meta, key).ok());
 

@@ -67,8 +67,9 @@ impl AutoCompaction {
                     );
                     self.schedule.compacted(*at);
                 }
-                // This member has lost its leadership, or is transferring it. Every member keeps
-                // the schedule, so whichever member leads next will propose the compaction.
+                // This member has lost its leadership, or is transferring it. Every member updates
+                // its own copy of the schedule, so whichever member leads next will propose the
+                // compaction.
                 Err(EtcdError::NoLeader) => {}
                 Err(error) => {
                     tracing::warn!(revision = revision.0, %error, "failed to compact the history automatically");

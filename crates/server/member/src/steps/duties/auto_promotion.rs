@@ -128,14 +128,15 @@ impl AutoPromotion {
         }
 
         // Promoting the learner may raise the number of votes needed for a quorum. If the learner
-        // is not connected to the other voters and this leader fails, they may be unable to elect a
-        // new leader without the learner's vote.
+        // is not connected to the other voters and this leader fails, those voters may be unable to
+        // elect a new leader without the learner's vote.
         let membership = shared.summary.membership();
         let unreached =
             membership.voters().find(|voter| own.reaches(voter.id) && !learner.reaches(voter.id));
         let Some(voter) = unreached else { return true };
 
-        // The check repeats every election timeout, so each learner is logged only once.
+        // The check repeats every election timeout. To avoid flooding the server log, the message
+        // is logged only the first time for each learner.
         self.reported.retain(|id| membership.members.contains_key(id));
         if !self.reported.contains(&id) {
             self.reported.push(id);

@@ -1,4 +1,5 @@
-//! Restores the cluster version after a downgrade was cancelled through a member of Go's etcd.
+//! Restores the cluster version after a downgrade was cancelled through a member that runs Go's
+//! etcd.
 //!
 //! A downgrade lowers the cluster version, for example from 3.6 to 3.5. After a cancellation, Go's
 //! etcd expects its leader to raise the cluster version again, to the lowest version that any
@@ -37,11 +38,11 @@ impl CancelledDowngrade {
         }
         let Some(ended) = previous else { return };
 
-        // The state does not say whether the downgrade was completed or cancelled. But it completes
-        // only when all members run the target version. So if there are Go members, and all of them
-        // still run a newer version, the downgrade was cancelled. Only members whose release is
-        // known count. If none is known to run Go, `oldest_go` is `None`, which is less than any
-        // version.
+        // The state does not say whether the downgrade was completed or cancelled. But a downgrade
+        // completes only when all members run the target version. So if there are Go members, and
+        // all of them still run a newer version, the downgrade was cancelled. Members whose release
+        // is unknown are ignored. If no member is known to run Go, `oldest_go` is `None`, which is
+        // less than any version.
         //
         // If the cluster version is not `ended`, there is nothing to restore: it was not lowered
         // yet, or was raised again.

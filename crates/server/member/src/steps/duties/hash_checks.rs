@@ -142,8 +142,9 @@ impl Repeated {
         }
 
         // Only the leader begins a check, and only when the last check and its alarm proposals have
-        // ended. `fires` is called before those last conditions, because it restarts the timer.
-        // Otherwise a follower would return a time in the past, and be run again at once.
+        // ended. `fires` restarts the timer, so it is called before the tests for pending alarms
+        // and for leadership. Otherwise a follower would return a time in the past, and be run
+        // again at once.
         if self.check.is_none()
             && self.timer.fires(shared.clock.now())
             && self.alarms.is_empty()
@@ -192,8 +193,9 @@ impl Repeated {
             self.alarms.push(proposer.propose(InternalRaftRequest { alarm, ..Default::default() }));
         }
 
-        // If a member had no comparable hash for this revision, it is still unchecked. It may have
-        // a hash for an older compaction, so the check continues unless it has found a mismatch.
+        // If a member had no comparable hash for this revision, that member is still unchecked. It
+        // may have a hash for an older compaction, so the check continues unless it has found a
+        // mismatch.
         let is_complete = !suspects.is_empty() || hashes.known.len() == hashes.members;
         self.go_on(shared, is_complete);
     }

@@ -17,8 +17,8 @@ use crate::steps::handles::DutiesHandles;
 
 /// A follower asks for the leadership after it has been fit to lead in this many checks in a row.
 /// The number doubles with each request, up to `CHECKS_MAX`, so that a member that cannot keep the
-/// leadership rarely disturbs the cluster. It is reset once the member has led for `CHECKS_MAX`
-/// election timeouts.
+/// leadership rarely disturbs the cluster. The number is reset after the member has led for
+/// `CHECKS_MAX` election timeouts.
 const CHECKS_MIN: u32 = 10;
 const CHECKS_MAX: u32 = 640;
 
@@ -123,8 +123,8 @@ impl LeaderPriority {
             && !shared.state.read().machine.alarms().iter().any(|it| it.alarm() == AlarmType::Corrupt);
         self.checks = if is_good { self.checks + 1 } else { 0 };
 
-        // If another voter has an even higher priority, wait twice as long, so that it can ask
-        // first.
+        // If another voter has an even higher priority, wait twice as long, so that the other voter
+        // can ask first.
         let is_outranked = voters
             .iter()
             .flat_map(|(_, presence)| presence)
@@ -146,7 +146,7 @@ impl LeaderPriority {
 }
 
 /// Whether this member is connected to a majority of the voters, and to every member that the
-/// leader is connected to. Otherwise, making it the leader would cut off a member.
+/// leader is connected to. Otherwise, making this member the leader would cut off a member.
 fn is_well_connected(shared: &DutiesHandles, own: &Presence, leader: &Presence) -> bool {
     let membership = shared.summary.membership();
     let reached = membership.voters().filter(|voter| own.reaches(voter.id)).count();

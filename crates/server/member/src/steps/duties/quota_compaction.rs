@@ -1,10 +1,11 @@
 //! Compacts the oldest history before this member's database reaches its quota, and sets the size
-//! at which writes wait for that.
+//! at which writes wait for such a compaction.
 //!
 //! A survey samples the rows to estimate what a compaction would free. Packing rewrites half-empty
 //! pages. The budget holds the sizes at which a compaction starts and at which writes wait.
 //!
-//! Invariants: each proposed compaction deletes a row, and none is proposed while another runs.
+//! Invariants: each proposed compaction deletes at least one row, and none is proposed while
+//!             another runs.
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
 mod packing;
@@ -144,7 +145,7 @@ impl QuotaCompaction {
     fn begin_if_due(&mut self, shared: &DutiesHandles, reading: Reading) -> Option<Instant> {
         let is_due = match self.budget(reading) {
             // A follower has a higher threshold than the leader, so that it proposes a compaction
-            // only if the leader has failed to.
+            // only if the leader has not proposed one in time.
             Some(budget) if shared.raft.view().is_leader => reading.size > budget.start_bytes,
             Some(budget) => reading.size > budget.follower_start_bytes(),
             // Live data fills the quota. Another survey helps only after something has changed.

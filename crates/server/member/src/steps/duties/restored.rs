@@ -1,4 +1,5 @@
-//! Keeps a member out of its cluster if only this member's data was restored from a snapshot.
+//! Keeps a member out of its cluster if its data was restored from a snapshot, but the data of its
+//! peers was not.
 //!
 //! A restore begins a new log. Its indexes and terms can match those of the running cluster while
 //! its data differs, so raft would not notice the divergence.

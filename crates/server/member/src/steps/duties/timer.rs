@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 /// run almost continuously and keep its thread busy.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
-/// Fires a fixed time after it was last started.
+/// A timer that fires when a fixed interval has passed since it was last started.
 pub(super) struct Timer {
     pause: Duration,
     ends: Instant,

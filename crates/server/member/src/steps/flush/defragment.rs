@@ -111,7 +111,7 @@ impl Defragment {
     }
 
     /// Whether another defragmentation step should run before the next commit of applied rows. A
-    /// commit that is due goes first, but only once `STEPS_MIN` steps have run since the last
+    /// commit that is due goes first, but only after `STEPS_MIN` steps have run since the last
     /// commit.
     pub(super) fn is_due(&self, is_commit_due: bool) -> bool {
         self.steps.is_some_and(|steps| steps < STEPS_MIN || !is_commit_due)

@@ -26,7 +26,7 @@ impl Schedule {
         Self { interval, pause, began: now, ended: now, due: now.checked_add(pause) }
     }
 
-    /// Brings the next commit forward if `urgency` asks for that.
+    /// Moves the next commit to an earlier time if `urgency` asks for that.
     pub(super) fn plan(&mut self, urgency: Urgency, now: Instant) {
         let wanted = match urgency {
             Urgency::None => None,

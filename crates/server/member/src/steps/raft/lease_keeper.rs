@@ -95,8 +95,9 @@ impl LeaseKeeper {
             self.is_batch_wanted = self.may_have_leases;
         }
 
-        // Only one batch may be uncommitted. A request for another batch stays pending until then,
-        // because the condition clears `is_batch_wanted` only if no batch is uncommitted.
+        // Only one batch may be uncommitted. A request for another batch stays pending until that
+        // batch is committed or rejected, because the condition clears `is_batch_wanted` only if no
+        // batch is uncommitted.
         if self.uncommitted.is_some() || !std::mem::take(&mut self.is_batch_wanted) {
             return None;
         }
@@ -136,11 +137,12 @@ impl LeaseKeeper {
     }
 
     fn next_batch(&mut self, shared: &RaftHandles) -> Option<Input> {
-        // Checkpoints are written only while all members run etch. A Go member that has checkpoints
-        // turned off still obeys a checkpoint in Go's format, but does not clear it on a renewal.
-        // If that member became the leader, it would renew the lease only by the TTL that remained
-        // at the checkpoint. A checkpoint in the `HiddenFromGo` format would be harmless, but
-        // useless, because Go ignores it.
+        // Remaining TTLs are written only while all members run etch. Otherwise a batch can only
+        // clear earlier checkpoints. A Go member that has checkpoints turned off still obeys a
+        // checkpoint in Go's format, but does not clear it on a renewal. If that member became the
+        // leader, it would renew the lease only by the TTL that remained at the checkpoint. A
+        // checkpoint in the `HiddenFromGo` format would be harmless, but useless, because Go
+        // ignores it.
         let is_all_etch = shared.summary.membership().members.keys().all(|id| {
             *id == shared.local || matches!(shared.releases.of(*id), Some(Release::Etch(_)))
         });

@@ -20,9 +20,9 @@ const TRANSFER_MAX: Duration = Duration::from_secs(900);
 /// long as the snapshot that the follower would need is more than this many times the size of the
 /// log.
 const SNAPSHOT_TO_LOG: u64 = 16;
-/// When the size of a snapshot is compared with that of the log (see [`SNAPSHOT_TO_LOG`]), a
-/// smaller log counts as this size. So a database of up to 256 MiB (16 times 16 MiB), which is
-/// quick to send, never delays a truncation.
+/// When the size of a snapshot is compared with that of the log (see [`SNAPSHOT_TO_LOG`]), a log
+/// below this size is treated as if it had this size. So a database of up to 256 MiB (16 times 16
+/// MiB), which is quick to send, never delays a truncation.
 const SMALL_LOG_BYTES: u64 = 16 << 20;
 
 /// How much of the log is kept.
@@ -66,7 +66,7 @@ impl LogKeeper {
         self.sending(to, now);
     }
 
-    /// Records that creating a snapshot has ended, with or without success.
+    /// Records that the snapshot for a follower has been created.
     pub(crate) fn made(&mut self, now: Instant) {
         if let Some(to) = self.waiting.take() {
             self.sent(to, now);

@@ -57,10 +57,10 @@ impl ReleaseFilter {
         self.withheld.take()
     }
 
-    /// Whether a follower may get a snapshot. It may not if the cluster has v2 data and the
-    /// follower's release has no v2 store. Go's etcd 3.6 stops when it receives a snapshot with v2
-    /// data. Later releases silently drop the v2 data, and if a member with such a release became
-    /// the leader, its snapshots would erase the v2 data on other members too.
+    /// Whether a follower is allowed to get a snapshot. The snapshot is withheld if the cluster has
+    /// v2 data and the follower's release has no v2 store. Go's etcd 3.6 stops when it receives a
+    /// snapshot with v2 data. Later releases silently drop the v2 data, and if a member with such a
+    /// release became the leader, its snapshots would erase the v2 data on other members too.
     pub(super) fn allows_snapshot(&mut self, shared: &RaftHandles, to: NodeId) -> bool {
         // The follower's release has a v2 store, or is unknown because this member has not heard
         // from the follower. The snapshot is allowed in both cases.

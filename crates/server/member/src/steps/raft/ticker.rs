@@ -6,8 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-/// Maximum number of missed ticks that are delivered after a delay. With all of them, a follower
-/// would start an election before it has read the heartbeats that arrived meanwhile.
+/// Maximum number of missed ticks that are delivered after a delay. If all missed ticks were
+/// delivered, a follower would start an election before it has read the heartbeats that arrived
+/// meanwhile.
 const LATE_TICKS_MAX: u32 = 3;
 
 /// Counts the ticks that are due to raft, including ticks that the `Raft` step has slept through.
@@ -26,8 +27,8 @@ impl Ticker {
     /// Returns the time at which the `Raft` step must wake up. `quiet` is the number of upcoming
     /// ticks that raft allows to be delivered late.
     pub(super) fn plan_wake_up(&mut self, quiet: usize) -> Instant {
-        // The wake-up may be late, which adds up to `LATE_TICKS_MAX` ticks. The sleep is shorter by
-        // that many ticks, so that the total stays within `quiet` and starts no election.
+        // The wake-up may be late, which adds at most `LATE_TICKS_MAX` ticks. The sleep is shorter
+        // by that many ticks, so that the total stays within `quiet` and starts no election.
         self.asleep_for = u32::try_from(quiet).unwrap_or(0).saturating_sub(LATE_TICKS_MAX);
         self.next + self.asleep_for * self.length
     }

@@ -1,7 +1,8 @@
 //! Asks `Flush` to pack the database when compactions have left many half-empty pages.
 //!
-//! A compaction frees a page only if it deletes nearly all its rows. The quota counts whole pages,
-//! so the gaps between live rows would fill it, and no further compaction could help.
+//! A compaction frees a page only if it deletes nearly all rows of that page. The quota counts
+//! whole pages, so the gaps between live rows would fill the quota, and no further compaction could
+//! help.
 
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -44,8 +45,8 @@ impl Packing {
         self.running.is_some()
     }
 
-    /// Returns true once after each packing has ended, and clears `running`. A request that `Flush`
-    /// has dropped without a result counts as ended too.
+    /// Returns true exactly one time for each packing that has ended, and clears `running`. A
+    /// request that `Flush` has dropped without a result counts as ended too.
     pub(super) fn poll_end(&mut self) -> bool {
         self.running.take_if(|running| running.try_recv() != Err(TryRecvError::Empty)).is_some()
     }

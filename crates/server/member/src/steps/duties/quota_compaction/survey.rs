@@ -51,7 +51,7 @@ pub(super) struct Loss {
     /// oldest revision before the compaction, and `to_ms` for the oldest after it.
     pub(super) from_ms: Option<u64>,
     pub(super) to_ms: Option<u64>,
-    /// The client that wrote the most of the deleted bytes, and its share of them in percent.
+    /// The client that wrote the largest share of the deleted bytes, and that share in percent.
     pub(super) top_writer: (String, u64),
 }
 
@@ -87,7 +87,8 @@ impl Survey {
         });
         scanned.map_err(|error| read_error(&error))?;
 
-        // The index knows which compaction would delete each sampled row. Live rows are left out.
+        // The store's key index knows which compaction would delete each sampled row. Live rows are
+        // left out.
         self.samples.extend(rows.into_iter().filter_map(|(key, revision, bytes)| {
             let freed_at = state.read().machine.store().freed_at(&key, revision)?;
             Some(Sample { written_at: revision.main, freed_at, bytes })
