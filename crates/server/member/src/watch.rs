@@ -82,7 +82,7 @@ pub(crate) struct WatchHub {
     pub(crate) published: tokio::sync::watch::Sender<Revision>,
     tuning: Tuning,
     /// Limit for the size of the events that queue up for the `Publish` step. It is a copy of
-    /// [`MemoryBudget::watch_publish_bytes`], which [`WatchHub::resize`] updates.
+    /// [`MemoryBudget::watch_publish_bytes`]. [`WatchHub::resize`] updates the copy.
     publish_bytes: AtomicUsize,
     streams: AtomicUsize,
     next_stream: AtomicU64,
@@ -125,8 +125,9 @@ impl WatchHub {
 
         // While there is no stream, `add` drops the events, and only records in `waiting` the
         // revision up to which they were dropped. `Apply` may be inside such a call right now,
-        // having seen no stream just before this stream was counted. Locking `waiting` once waits
-        // for that call to end, so that the next run of `Publish` sees the recorded revision.
+        // having seen no stream just before this stream was counted. Taking and releasing the lock
+        // on `waiting` waits for that call to end, so that the next run of `Publish` sees the
+        // recorded revision.
         drop(self.waiting.lock());
         (id, queue)
     }
@@ -165,7 +166,7 @@ impl WatchHub {
     }
 
     /// Records that the key-value store has reached this revision without passing on all events, as
-    /// with a received snapshot. Watchers must read the events up to it from history.
+    /// with a received snapshot. Watchers must read the events up to that revision from history.
     pub(crate) fn skip_to(&self, revision: Revision) {
         self.waiting.lock().skip(revision);
     }
@@ -201,8 +202,8 @@ impl WatchHub {
         Queues::new(self, queues, free)
     }
 
-    /// Returns the size limit for a stream's queue: half the free memory, which `free` returns in
-    /// bytes, but at least `Tuning::watch_min_bytes`.
+    /// Returns the size limit for a stream's queue: half the free memory, but at least
+    /// `Tuning::watch_min_bytes`. `free` returns the free memory in bytes.
     fn queue_bytes(&self, free: &dyn Fn() -> usize) -> usize {
         (free() / 2).max(self.tuning.watch_min_bytes)
     }

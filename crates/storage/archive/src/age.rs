@@ -91,8 +91,8 @@ impl FromStr for Identities {
 /// Why a file cannot be decrypted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DecryptError {
-    /// It is not encrypted to any of the keys. A damaged entry for one of the keys in the header
-    /// looks the same, and gives this error too.
+    /// It is not encrypted to any of the given keys. If the header's entry for one of those keys is
+    /// corrupt, the file looks the same, and gives this error too.
     WrongIdentity,
     /// It is malformed, or fails authentication.
     Corrupt,
@@ -116,8 +116,8 @@ impl Identities {
     /// # Errors
     /// See [`DecryptError`].
     pub fn decrypt(&self, file: &[u8]) -> Result<Vec<u8>, DecryptError> {
-        // The header ends with the line `--- MAC`, and the MAC covers it up to the dashes. The
-        // nonce and the payload follow.
+        // The header ends with the line `--- MAC`, and the MAC covers the header up to the dashes.
+        // The nonce and the payload follow.
         let end =
             file.windows(5).position(|bytes| bytes == b"\n--- ").ok_or(DecryptError::Corrupt)?;
         let (header, rest) = file.split_at(end + "\n---".len());
@@ -128,13 +128,14 @@ impl Identities {
         let (nonce, payload) =
             rest.filter(|(_, payload)| !payload.is_empty()).ok_or(DecryptError::Corrupt)?;
 
-        // Each recipient has a stanza of two lines, which holds the file key encrypted to it.
+        // Each recipient has a stanza of two lines, which holds the file key, encrypted to that
+        // recipient.
         let stanzas = str::from_utf8(header).ok().and_then(|text| text.strip_prefix(VERSION_LINE));
         let lines: Vec<&str> = stanzas.ok_or(DecryptError::Corrupt)?.lines().collect();
         let file_key = lines.windows(2).find_map(|stanza| self.unwrap(stanza[0], stanza[1]));
         let file_key = file_key.ok_or(DecryptError::WrongIdentity)?;
 
-        // The MAC's key is derived from the file key, so the header can be verified only here.
+        // The MAC's key is derived from the file key, so the header cannot be verified earlier.
         let mac = BASE64.decode(mac).map_err(|_| DecryptError::Corrupt)?;
         hmac::verify(&header_key(&file_key)?, header, &mac)?;
 
@@ -154,7 +155,8 @@ impl Identities {
     /// Decrypts the file key from a *stanza*: the two header lines that hold the file key,
     /// encrypted to one recipient. Returns `None` unless one of the secret keys in `self` decrypts
     /// it. So the result is also `None` for a malformed stanza, for a stanza of a type other than
-    /// X25519, and for two lines that are not a stanza, since the caller tries every adjacent pair.
+    /// X25519, and for two lines that are not a stanza, because the caller tries every adjacent
+    /// pair.
     fn unwrap(&self, arguments: &str, body: &str) -> Option<FileKey> {
         let share = BASE64.decode(arguments.strip_prefix("-> X25519 ")?).ok()?;
         self.0.iter().find_map(|secret| {
@@ -257,8 +259,8 @@ fn bech32(text: &str, prefix: &str) -> Option<Key> {
     let digits = text.strip_prefix(prefix)?.strip_prefix('1')?.bytes().map(digit);
     let digits = digits.collect::<Option<Vec<u8>>>().filter(|digits| digits.len() == KEY_DIGITS)?;
 
-    // BIP 173's checksum covers the high bits of the prefix, a zero, its low bits, and the digits.
-    // It is 1 for a valid string.
+    // BIP 173's checksum covers the high bits of the prefix, a zero, the low bits of the prefix,
+    // and the digits. The checksum is 1 for a valid string.
     let high = prefix.bytes().map(|letter| letter >> 5);
     let low = prefix.bytes().map(|letter| letter & 31);
     let checksum =

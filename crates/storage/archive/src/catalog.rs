@@ -183,7 +183,7 @@ pub struct History {
     /// Where it came from.
     pub labels: Labels,
     /// The newest state that appears in the name of a segment or of a [`Mark`]. If objects are
-    /// missing, this state may not be restorable.
+    /// missing, this state might not be restorable.
     pub end: Mark,
     pub(crate) digests: Vec<(LogIndex, String)>,
     pub(crate) bases: Vec<Base>,
@@ -196,7 +196,7 @@ pub struct History {
 /// and continues as far as the archived log entries follow that copy without a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RestorableRange {
-    /// The history that they belong to.
+    /// The history that the states belong to.
     pub history: HistoryId,
     /// The oldest state.
     pub base: BaseId,

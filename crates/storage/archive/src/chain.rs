@@ -45,8 +45,8 @@ pub struct Chain {
     runs: BTreeMap<u64, Vec<RangeInclusive<LogIndex>>>,
     /// The directory to which the writer was adding segments at the last check.
     open_group: u64,
-    /// The directory before `open_group` that was checked last. Each check lists one of these older
-    /// directories again, in rotation.
+    /// Of the directories before `open_group`, the most recently checked. Each check lists one of
+    /// these older directories again, in rotation.
     rotation: u64,
 }
 

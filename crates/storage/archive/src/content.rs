@@ -47,7 +47,7 @@ pub struct Seen {
     pub behind_ms: Option<i64>,
     /// An even number of clocks has two medians, and it is unknown which of them is right.
     /// `behind_ms` refers to the median that is nearer to the writer's clock. This field says by
-    /// how many milliseconds the other median was ahead of it; 0 if the two agreed.
+    /// how many milliseconds the other median was ahead of the nearer median; 0 if the two agreed.
     #[prost(sint64, tag = "4")]
     pub doubt_ms: i64,
     /// The members whose clocks differed from the median.

@@ -7,8 +7,8 @@ use crate::names::{HistoryId, Seal, counter};
 use crate::store::{Store, StoreError};
 
 /// How many of the newest digests are kept. One would not be enough: the log entries that lead to
-/// the newest digest's state may not be archived yet, so a trial restore may need the digest before
-/// it.
+/// the newest digest's state might not be archived yet, so a trial restore may need the digest
+/// before it.
 const KEPT: usize = 2;
 
 /// A hash of keys, leases, users, roles and the v2 tree, with which a trial restore checks its
@@ -27,7 +27,8 @@ impl Digest {
         let value = match bucket {
             Bucket::Key | Bucket::AuthUsers | Bucket::AuthRoles | Bucket::V2 => value,
             // A lease's row has its TTL, which each member raises to a minimum that depends on its
-            // own election timeout. The rows may differ between members, so only the ID counts.
+            // own election timeout. The rows may differ between members, so only the lease ID is
+            // hashed.
             Bucket::Lease => &[],
             // The other buckets are not hashed. They hold the membership, the cluster version,
             // alarms, the auth settings, the authors of changes, the v2 history and metadata.

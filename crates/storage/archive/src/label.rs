@@ -1,7 +1,7 @@
 //! Where a history came from, and which keys open it.
 //!
 //! Labels are empty objects whose names carry all the information, so that members need no read
-//! access, and `list` needs no key. Histories of etch 0.3 have none.
+//! access, and listing needs no decryption key. Histories of etch 0.3 have no labels.
 
 use std::fmt;
 
@@ -13,14 +13,14 @@ use crate::names::{HistoryId, exact, numbers};
 use crate::store::{Store, StoreError};
 
 /// Maximum number of address labels in one history. Further addresses are not recorded. If no
-/// member is left at a recorded address, the next writer begins a new history.
+/// member runs at any of the recorded addresses any more, the next writer begins a new history.
 const ADDRESSES_MAX: usize = 256;
 
 /// One fact about a *history*, which is an unbroken stretch of one cluster's log.
 ///
 /// If several histories compete for the newest state, the operator picks one with
 /// `etcdutl archive choose`. Each run of that command is a *choice*. Choices are numbered in
-/// ascending order, and the highest number counts.
+/// ascending order, and the choice with the highest number takes precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
     /// The history began at this revision.
@@ -41,7 +41,7 @@ pub enum Label {
     /// [fingerprint](crate::Sealer::fingerprint).
     Keys(u64, LogIndex),
     /// A member of the history's cluster runs at an address. The first number is the [hash of the
-    /// address](Self::address). The second counts how often the address was
+    /// address](Self::address). The second number says how often the address was
     /// [vacated](Self::Vacated) before, so that using the address again yields a new label.
     Address(u64, u64),
     /// No member runs at an address any more. Labels are only ever added, so this label cancels the
@@ -55,8 +55,8 @@ pub enum Label {
     Rejected(u64),
     /// In the choice with this number (the first field), the operator picked a history that has
     /// taken over from this history. The second field is the time, in Unix milliseconds, at which
-    /// this history ended. If it is written after that time, its cluster is still running, and the
-    /// history counts as rejected.
+    /// this history ended. If this history still grows after that time, its cluster is still
+    /// running, and the history is treated as rejected.
     Superseded(u64, u64),
     /// In the choice with this number, the operator picked this history, or a history whose log
     /// this history continues.
@@ -70,8 +70,8 @@ pub struct Labels(pub Vec<Label>);
 /// The row in which a restore or a recovery records where the data came from.
 ///
 /// The new cluster derives the labels of its histories from this row. The log positions let a
-/// member of the old cluster find out whether the new cluster has its writes. Fields from tag 5 on
-/// are empty before etch 0.6.
+/// member of the old cluster find out whether the new cluster has that member's writes. Fields from
+/// tag 5 on are empty before etch 0.6.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Origin {
     /// The ID of the new cluster. Go's tools copy this row unchanged into other clusters, so the

@@ -151,8 +151,8 @@ pub fn is_rejected(history: &History, histories: &[History]) -> bool {
         _ if histories.len() == 1 => false,
         Some((_, Label::Chosen(_))) => false,
         // The label says that the chosen history took over from this history, which ended at
-        // `until_ms`. If this history has grown since, its cluster is in fact still running beside
-        // the chosen cluster.
+        // `until_ms`. If this history has grown since then, its cluster is in fact still running
+        // beside the chosen cluster.
         Some((_, Label::Superseded(_, until_ms))) => history.end.until_ms > until_ms,
         // The only remaining label that a choice writes is `Rejected`.
         Some(_) => true,
@@ -193,8 +193,8 @@ fn candidates(histories: &[History]) -> impl Iterator<Item = &History> {
 fn superseded<'a>(history: &'a History, histories: &'a [History]) -> Vec<&'a History> {
     closure(history, histories, |later, earlier| {
         // A cluster that was restored at other addresses may be only a trial. So if the operator
-        // has chosen `earlier`, it is not enough that `later` began with all of its data. `later`
-        // must continue the same log, or have been restored at the same address.
+        // has chosen `earlier`, it is not enough that `later` began with all the data of `earlier`.
+        // `later` must continue the same log, or have been restored at the same address.
         let inherits = if is_chosen(earlier) { follows } else { succeeds };
         (inherits(later, earlier) || replaces(later, earlier)) && !is_rejected(earlier, histories)
     })
@@ -307,7 +307,7 @@ fn next_mark_deadline_ms(history: &History) -> u64 {
             _ => longest,
         });
 
-    // Half an interval is added, so that a mark may be late.
+    // Half an interval is added to allow for a late mark.
     let wait_ms = interval_ms.saturating_mul(3) / 2;
     history.end.until_ms.saturating_add(wait_ms)
 }
@@ -317,9 +317,9 @@ fn next_mark_deadline_ms(history: &History) -> u64 {
 ///
 /// Suppose that an operator restores a backup on other machines as a drill, while the original
 /// cluster still runs but gets no writes. The drill's history is then the newest history in the
-/// archive, and looks like the successor of the original. A restore must not pick it by mistake. An
-/// idle cluster still uploads a periodic sign of life (a *mark*), so waiting for the original's
-/// next mark tells the two cases apart.
+/// archive, and looks like the successor of the original. A restore must not pick the drill's
+/// history by mistake. An idle cluster still uploads a periodic sign of life (a *mark*), so waiting
+/// for the original's next mark tells the two cases apart.
 #[must_use]
 pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
     // With no tip or several tips, a restore has no history to pick, and so no pick to confirm.
@@ -336,7 +336,8 @@ pub fn settling_time(histories: &[History], now_ms: u64) -> Option<Duration> {
     };
     let originals = superseded(tip, histories).into_iter().filter(may_be_original);
 
-    // No wait is needed if no history may be the original, or if all their marks are overdue.
+    // No wait is needed if `originals` is empty, or if the next mark of each history in it is
+    // overdue.
     let deadline_ms = originals.map(next_mark_deadline_ms).max()?;
     let left_ms = deadline_ms.checked_sub(now_ms.max(tip.end.until_ms))?;
     Some(Duration::from_millis(left_ms).min(SETTLING_TIME_MAX))

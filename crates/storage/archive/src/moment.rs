@@ -2,8 +2,9 @@
 //! [`TimeSearch`], as a running cluster does.
 //!
 //! The times in object names come from a single clock, that of the member that uploaded them (the
-//! *writer*). So they only select a window of segments to read, and the times in the entries decide
-//! the result. The window grows until the result is far enough from both of its ends.
+//! *writer*). So those times serve only to select a window of segments to read, and the times in
+//! the entries decide the result. The window grows until the result is far enough from both of its
+//! ends.
 //!
 //! A *stamp* is the time that the proposing member put into an entry. A *span* is a
 //! [`RestorableRange`]. A *mark* records up to which time the archive is known to be complete.
@@ -134,7 +135,7 @@ fn corrected_stamp(entry: &ArchivedEntry, seen: &Seen, seen_ms: u64) -> Option<u
     let skew = seen.skews.iter().find(|it| Some(it.member) == entry.proposer());
     let corrected = stamp.saturating_add_signed(skew.map_or(0, |it| it.behind_ms));
 
-    // The proposer's clock may have been set right since its error was measured, and the correction
+    // The proposer's clock may have been repaired after its error was measured, and the correction
     // would then spoil a good stamp. So check that the error still shows. If the clock is still
     // ahead, the stamp is later than `seen_ms`. If the clock is still behind, even the corrected
     // stamp is at most `PRECISION_MS` later than `seen_ms`.
@@ -280,7 +281,7 @@ impl Window {
             return Err(Error::UnclearTime(LogIndex(first.0 - 1), last));
         }
 
-        // If the target time lies outside the span, the search just returns the span's first or
+        // If the target time lies outside the span, the search simply returns the span's first or
         // last state, which need not be the state at the target time. So check that the span
         // reaches to both sides of the target time.
         let until_ms = span.end.until_ms.saturating_add_signed(self.behind_last_ms);

@@ -37,7 +37,8 @@ impl Target {
             Self::End => true,
             Self::Time(unix_ms) => (base.unix_ms..=end.until_ms).contains(&unix_ms),
             // `end.revision` comes from object names, and may be lower than the true revision at
-            // the end of the span. A revision between the two counts as outside the span.
+            // the end of the span. A revision between those two values is treated as outside the
+            // span.
             Self::Revision(revision) => (base.revision..=end.revision).contains(&revision),
             Self::Index(index) => (base.index..=end.index).contains(&index),
         }
@@ -97,8 +98,8 @@ impl Target {
         // All spans left in `found` have the same log as `span`. If one of them ends at a lower
         // position in the log than `span` begins, both can contain the time only because a clock
         // was wrong, and the time may mean a state in either span. The search fails if the revision
-        // changed between the two spans. If only the log index changed, it fails only if their
-        // times overlap by more than normal clock skew.
+        // changed between the two spans. If only the log index changed, the search fails only if
+        // the spans' times overlap by more than normal clock skew.
         let is_earlier = |end: Mark| {
             end.revision < span.base.revision
                 || (end.index < span.base.index && end.until_ms > span.base.unix_ms + CLOCK_SKEW_MS)
@@ -134,8 +135,9 @@ impl<'a> Plan<'a> {
     /// it.
     ///
     /// # Errors
-    /// No history has the state, or it is unclear which history is meant. For a time as the target,
-    /// also if wrong clocks make it unclear, or if the entries around it cannot be read.
+    /// No history has the state, or it is unclear which history is meant. If the target is a time,
+    /// planning also fails if wrong clocks make it unclear which entry is meant, or if the entries
+    /// around that time cannot be read.
     pub fn new(
         reader: &'a Reader,
         histories: &'a [History],
@@ -207,7 +209,7 @@ impl<'a> Plan<'a> {
             Error::Corrupt { reason, .. } if reason == FORKED => return false,
             Error::Corrupt { object, .. } | Error::WrongIdentity(object) => object,
             // The store failed, which includes a missing object, or no key was given at all. The
-            // remaining errors come from planning, and are not about one object.
+            // remaining errors come from planning, and do not concern a single object.
             _ => return false,
         };
 
@@ -271,8 +273,8 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// Passes the entries after the base to `visit`, each once and a segment at a time, until it
-    /// returns `ControlFlow::Break`.
+    /// Passes the entries after the base to `visit`, without duplicates and a segment at a time,
+    /// until `visit` returns `ControlFlow::Break`.
     ///
     /// # Errors
     /// An object cannot be fetched or opened, or belongs to another log; or `visit` fails.

@@ -6,13 +6,14 @@
 //! and the index of the newest complete copy of the database (a *base*). So neither a wrong clock
 //! nor a cluster that was stopped for a month deletes anything early.
 //!
-//! If the archive's volume is full, only this module can make room. So it keeps deleting while the
-//! store rejects writes, and while segments are missing.
+//! If the archive's volume is full, only this module can make room. So it keeps deleting even when
+//! the store rejects writes, and even when segments are missing.
 //!
-//! Never:      touches a history that is not labelled as an earlier part of the same log.
+//! Never:      touches another history, unless it is labelled as an earlier part of the same log.
 //! Invariants: every state within the retention period stays restorable at all times. So a base is
-//!             deleted only when a later base is complete. Its head (the object that marks it as
-//!             complete) is deleted first, and the log entries that follow it are deleted last.
+//!             deleted only when a later base is complete. The older base's head (the object that
+//!             marks it as complete) is deleted first, and the log entries that follow that base
+//!             are deleted last.
 
 use std::fmt;
 
@@ -50,8 +51,8 @@ pub struct Retention {
     /// A tick that could not be stored, for example because the volume is full. It is used like a
     /// stored tick, so that objects keep expiring, until any writer stores a new tick.
     unsaved: Option<Tick>,
-    /// The newest tick in the previous listing of the store. It shows whether a tick was stored
-    /// since.
+    /// The newest tick in the previous listing of the store. It shows whether a new tick was stored
+    /// after that listing.
     last_stored: Option<Tick>,
 }
 
@@ -113,8 +114,8 @@ impl Retention {
     /// *base*). `now_ms` returns a monotonic time.
     ///
     /// # Errors
-    /// The store failed. If only the tick could not be stored, the expired objects were still
-    /// deleted. Calling this method again resumes the work.
+    /// The store failed. If the only failure was in storing the tick, the expired objects were
+    /// still deleted. Calling this method again resumes the work.
     pub fn expire(
         &mut self,
         store: &dyn Store,

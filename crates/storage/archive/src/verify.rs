@@ -1,4 +1,4 @@
-//! Reads all objects of a history, and names those that are missing or corrupt.
+//! Reads the bases and segments of a history, and names the objects that are missing or corrupt.
 //!
 //! A *link* is the hash of a segment's last entry. It shows whether the next segment continues the
 //! same log. A *tip* is a history that may have the newest state.
@@ -155,8 +155,8 @@ fn find_missing(history: &History, findings: &mut Findings) {
     }
 
     // All log entries after the oldest copy of the database must be present. The last `Mark` says
-    // up to which index the history should reach. It is treated as an empty segment after that
-    // index, so that entries missing at the end show up as a gap too.
+    // up to which index the history should reach. That mark is treated as an empty segment after
+    // that index, so that entries missing at the end show up as a gap too.
     //
     // If no copy has its head, it is unknown from which index on entries are needed. Such a history
     // is left to `without_base`.

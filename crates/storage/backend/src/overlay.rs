@@ -1,8 +1,9 @@
 //! The overlay: applied changes that are not committed to the database file yet.
 //!
-//! A *tombstone* is a row of the bucket `key` that records the deletion of a client's key. It has a
-//! value, unlike a change that deletes a row. A *large delete* is a range delete that is applied in
-//! several steps. Its many tombstones are packed into shared buffers to save memory.
+//! A *tombstone* is a row of the bucket `key` that records the deletion of a client's key. A
+//! tombstone has a value, unlike a change that deletes a row. A *large delete* is a range delete
+//! that is applied in several steps. Its many tombstones are packed into shared buffers to save
+//! memory.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};

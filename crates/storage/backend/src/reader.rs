@@ -14,7 +14,8 @@ use crate::overlay::Overlay;
 /// [`Overlay`]) with a view of the database.
 ///
 /// The view of the database must not be older than the overlay. A flush moves changes from the
-/// overlay to the database, so changes that were flushed in between would be missing from both.
+/// overlay to the database, so with an older view, changes that were flushed in between would be
+/// missing from both.
 pub struct Reader<'a> {
     overlay: &'a Overlay,
     view: &'a Arc<dyn View>,

@@ -16,7 +16,8 @@ pub type Ops = Vec<(Bytes, Option<Bytes>)>;
 /// The changes that one commit writes to the database, sorted by bucket name and key, without
 /// duplicates.
 ///
-/// If a bucket does not exist, the commit creates it, even if the batch has no changes in it.
+/// If a bucket that the batch names does not exist, the commit creates it, even if the batch has no
+/// changes for that bucket.
 #[derive(Clone, Debug, Default)]
 pub struct SortedBatch {
     /// The name of each bucket, and the changes of its rows.

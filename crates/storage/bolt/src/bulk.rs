@@ -2,7 +2,7 @@
 //!
 //! Owns:       the new database file.
 //! Uses:       `node` (pages), `meta`.
-//! Never:      leaves free pages: pages are filled and written one after the other.
+//! Never:      creates free pages: pages are filled and written one after the other.
 //! Invariants: the meta pages are written after all other pages are durable, so an incomplete file
 //!             cannot be opened.
 //! Source:     docs/format/bolt.md 10; internals/disk-formats.md.
@@ -262,9 +262,9 @@ impl Tree {
             self.branches[level].bytes = 0;
             let top = level + 1 == self.branches.len();
             match children.as_slice() {
-                // A branch must not have a single child, so that child would become the root. This
-                // cannot happen: every level has a child from the moment it is created, and the
-                // level below has just added another.
+                // A branch must not have a single child, so the only child would become the root.
+                // This case cannot happen: every level has a child from the moment it is created,
+                // and the level below has just added another.
                 [only] if top => return Ok(only.page),
                 _ if top => return out.write(&Node::branch(children)),
                 _ => self.add_page(level + 1, &Node::branch(children), out)?,

@@ -1,5 +1,6 @@
 //! Checksums of pages. bbolt's format has no field for them. So the checksum is stored in a *gap*
-//! between a page's array of element headers and its first key, which bbolt skips when it reads.
+//! between a page's array of element headers and its first key. bbolt skips the gap when it reads
+//! the page.
 //!
 //! Invariants: bbolt never writes a gap, so a page with a gap must have a correct checksum.
 //! Source:     docs/format/bolt.md 11.
@@ -9,7 +10,7 @@ use crate::page::{
 };
 
 const MARK: &[u8] = b"cs";
-/// Length in bytes of the gap between a page's element headers and its first key, which holds
+/// Length in bytes of the gap between a page's element headers and its first key. The gap holds
 /// [`MARK`] and the checksum.
 ///
 /// A page without a gap is accepted unchecked, so corruption must not make the gap disappear. With
@@ -52,9 +53,9 @@ fn has_gap(page: &[u8]) -> bool {
     let first_key = HEADER_BYTES + u32_at(page, field).unwrap_or(0) as usize;
 
     match elements_end(page) {
-        // The header counts no elements: the page is empty, or the count is corrupt. If the count
-        // is corrupt, `MARK` is still found before the first key. The page then counts as having a
-        // gap, so that `verify` compares the checksum and reports the corruption.
+        // The element count in the header is 0: the page is empty, or the count is corrupt. If the
+        // count is corrupt, `MARK` is still found before the first key. The page then counts as
+        // having a gap, so that `verify` compares the checksum and reports the corruption.
         HEADER_BYTES => page.get(first_key - GAP_BYTES..).is_some_and(|gap| gap.starts_with(MARK)),
         end => first_key != end,
     }

@@ -87,7 +87,7 @@ fn create(
         return at_path(&temporary, disk.remove_file(&temporary));
     }
 
-    // The temporary file may be left from an attempt that crashed, so it is emptied first.
+    // The temporary file may be left over from an attempt that crashed, so it is emptied first.
     let write = || {
         file.set_len(0)?;
         file.write_at(0, &empty_image(page_size))?;

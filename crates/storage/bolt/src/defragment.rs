@@ -32,8 +32,8 @@ use crate::page::{BucketRoot, PageId};
 use crate::shrink::Region;
 
 /// A step that packs sparse leaves into fewer pages normally reads no more pages than are free. So
-/// that it makes progress in a full file, it may always read this many. The file may then grow by
-/// about this many pages.
+/// that it makes progress in a full file, it may read this many even if fewer are free. The file
+/// may then grow by roughly this many pages.
 const PACK_PAGES_MIN: u64 = 64;
 /// The stage that joins small gaps of free pages ([`slide`]) runs only if more than 1/16 of the
 /// pages are free. Each of its steps empties at most 1/16 of the file, which limits how much the
@@ -67,8 +67,8 @@ pub enum Progress {
 pub struct Defragmenter {
     step_bytes: u64,
     stage: Stage,
-    /// Whether the last step of [`Stage::Pack`] or [`Stage::Slide`] was a commit without changes.
-    /// Two such commits in a row are not allowed.
+    /// Whether the most recent step of [`Stage::Pack`] or [`Stage::Slide`] was a commit without
+    /// changes. Two such commits in a row are not allowed.
     made_empty_commit: bool,
     /// Whether the defragmentation ends once sparse leaves are packed into fewer pages, without
     /// shrinking the file.
@@ -110,7 +110,8 @@ struct Shrinking {
 }
 
 impl Defragmenter {
-    /// Begins a defragmentation. Each step rewrites about `step_bytes`, or one larger value.
+    /// Begins a defragmentation. Each step rewrites roughly `step_bytes` bytes, or a single row if
+    /// that row is larger.
     #[must_use]
     pub fn new(step_bytes: u64) -> Self {
         let stage = Stage::Pack(Packing::default());
@@ -286,9 +287,9 @@ impl Shrinking {
 }
 
 /// Joins small gaps of free pages. `rest` is the part of the file that is still to be processed,
-/// and each call moves the pages in use out of its beginning. The emptied pages form one large gap,
-/// into which the next call can move its pages. Returns the next stage once the end of the file is
-/// reached.
+/// and each call empties the first part of `rest` by moving its used pages elsewhere. The emptied
+/// pages form one large gap, into which the next call can move its pages. Returns the next stage
+/// once the end of the file is reached.
 fn slide(
     bolt: &mut Bolt,
     rest: &mut Range<PageId>,
@@ -297,7 +298,7 @@ fn slide(
     let start = bolt.space.free().skip_free(rest.start);
 
     // `rest.end` is the end of the database when the stage began. Free pages may have been removed
-    // from that end since.
+    // from that end since then.
     if start >= rest.end.min(bolt.space.high_water) {
         let has_slid = true;
         return Ok(Some(Shrinking::stage(pages, has_slid)));

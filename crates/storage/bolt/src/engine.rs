@@ -40,8 +40,9 @@ const FILE_GROWTH_BYTES: u64 = 16 << 20;
 /// Adjacent pages are collected in a buffer and written together, until the buffer has this many
 /// bytes. A buffer of this size stays in the processor's cache.
 const WRITE_BYTES: usize = 128 << 10;
-/// Capacity in bytes that the write buffer keeps between commits. Ordinary commits exceed
-/// [`WRITE_BYTES`] by only one node and so fit. The extra memory for a large value is given back.
+/// Capacity in bytes that the write buffer keeps between commits. In an ordinary commit, the
+/// buffered bytes exceed [`WRITE_BYTES`] by at most one node, and so fit. The extra memory for a
+/// large value is given back.
 const BUFFER_KEPT_MAX_BYTES: usize = 2 * WRITE_BYTES;
 /// A sync of the WAL has to wait while the disk syncs the database. To keep that wait short, a
 /// large commit syncs each time that it has written this many bytes.
@@ -249,7 +250,7 @@ impl Bolt {
             store,
             meta,
             slot: metas.slot,
-            // If the other meta page is invalid, no older state must be kept intact. With the
+            // If the other meta page is invalid, there is no older state to keep intact. With the
             // newest transaction number here, no freed page waits for that meta page to be
             // overwritten.
             older_txid: metas.older.map_or(meta.txid, |older| older.txid),

@@ -23,8 +23,8 @@ const CHUNK_BYTES: u64 = 128 << 10;
 /// between its steps.
 #[derive(Debug)]
 pub(crate) struct Eraser {
-    /// The newest transaction when the pass began. The pages freed up to this transaction must be
-    /// erased.
+    /// The newest transaction when the pass began. The pages that this transaction or an earlier
+    /// transaction has freed must be erased.
     txid: u64,
     next: PageId,
 }
@@ -95,8 +95,8 @@ impl Bolt {
     }
 
     /// Returns the first run of pages, from page `from` on, that may be overwritten. The file can
-    /// be longer than the database. The pages after the database's end count too, because they may
-    /// still contain old rows.
+    /// be longer than the database. The pages after the database's end are included, because they
+    /// may still contain old rows.
     fn next_unused(&self, from: PageId) -> Option<Range<PageId>> {
         let file_pages = self.file_bytes / self.store.page_size as u64;
         let rest = from.max(self.space.high_water)..file_pages;

@@ -139,9 +139,9 @@ impl Cursor {
         Err(store.too_deep(id))
     }
 
-    /// Reads a page with its overflow pages. The number of overflow pages is known only once the
-    /// header is read, which would take two system calls. So the first read guesses that the page
-    /// is as long as the previous leaf.
+    /// Reads a page with its overflow pages. The number of overflow pages is unknown until the
+    /// header is read, and reading the header first would take two system calls in all. So the
+    /// first read guesses that the page is as long as the previous leaf.
     fn read(&self, store: &Store, id: PageId, limit: PageId) -> Result<Page, BoltError> {
         if !(FIRST_PAGE..limit).contains(&id) {
             // The page number is invalid, and `Store::page` reports that as corruption.

@@ -358,7 +358,7 @@ impl Tx<'_> {
 
     /// Merges the node at `index` with the node before or after it. A neighbour with overflow pages
     /// contains a large value, which is not worth rewriting. Such a neighbour is therefore used
-    /// only if the node is a branch with a single child, which must not remain.
+    /// only if the node is a branch with a single child, because such a branch must not remain.
     fn join_at(&mut self, slots: &mut Vec<Slot>, index: usize) -> Result<bool, BoltError> {
         // `join_sparse` calls this method only for a new node, so the `else` is never taken.
         let Slot::New(node) = &slots[index] else { return Ok(false) };
@@ -440,7 +440,7 @@ impl Tx<'_> {
             None => Root::Leaf(Vec::new()),
             Some(Body::Leaf(items)) => Root::Leaf(items),
             Some(Body::Branch(children)) => match children.as_slice() {
-                // Only one child is left, so the tree loses a level.
+                // Only one child remains, so the tree loses a level.
                 [only] => Root::Page(self.skip_lone_branches(only.page)?),
                 _ => Root::Page(self.write(Node::branch(children))),
             },
@@ -484,7 +484,7 @@ impl Tx<'_> {
         id
     }
 
-    /// Frees a page in the file. It is reused only once no meta page or view needs it.
+    /// Frees a page in the file. The page is not reused as long as a meta page or view needs it.
     fn free(&mut self, page: &Page) {
         self.writes.freed_sum ^= checksum::stored(page.bytes());
         self.space.release_after(page.header.id, page.run_len(), self.txid);
@@ -544,8 +544,8 @@ fn join(nodes: Vec<Node>, kind: Kind, page_size: usize) -> Vec<Node> {
     };
 
     // If the result is a single node, it may still be too small. `shrunk` makes `join_sparse` check
-    // it again. If the result had to be split, the parts do not get `shrunk`, or `join_sparse`
-    // could merge and split them forever.
+    // it again. If the result had to be split, the parts do not get `shrunk`, because `join_sparse`
+    // could then merge and split them forever.
     let shrunk = joined.len() == 1;
     joined.into_iter().map(|node| Node { shrunk, ..node }).collect()
 }

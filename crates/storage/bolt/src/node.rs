@@ -16,9 +16,10 @@ use crate::page::{
     PageError, PageId,
 };
 
-/// How full pages are made when new rows come after all existing ones, in percent.
+/// The percentage of a page to fill when new rows come after all existing rows.
 const APPEND_FILL_PERCENT: usize = 90;
-/// A node that fills less than this percentage of a page is merged with a neighbour.
+/// A node that has [shrunk](Node::shrunk) is merged with a neighbour if it fills less than this
+/// percentage of a page.
 const SMALL_PERCENT: usize = 25;
 /// Limit for the number of pages of a leaf in which several large rows are stored together to save
 /// space. Reading one row reads the whole leaf, so the leaf must not get too long.
@@ -183,7 +184,8 @@ pub(crate) fn moved_leaf(items: Vec<Item>, page_size: usize) -> Vec<Node> {
     if whole.run_len(page_size) < apart { vec![whole] } else { leaves }
 }
 
-/// Decides where leaves end so that their rows need as few pages as possible.
+/// Decides row by row where each leaf ends, so that the rows need few pages. The result is not
+/// always the minimum.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DenseLeaf {
     rows: usize,
@@ -204,7 +206,7 @@ impl DenseLeaf {
         let may_grow = before == 1 || self.rows == 1;
         let saves = joined == before || may_grow && joined < before + pages(bytes);
 
-        // The very first row has no leaf to join, and a page cannot count more than `ELEMENTS_MAX`
+        // The very first row has no leaf to join, and a page cannot have more than `ELEMENTS_MAX`
         // rows.
         let joins =
             saves && joined <= SHARED_RUN_PAGES_MAX && (1..ELEMENTS_MAX).contains(&self.rows);
@@ -226,7 +228,7 @@ impl DenseLeaf {
     }
 }
 
-/// Divides rows into leaves that need as few pages as possible.
+/// Divides rows into leaves that need few pages; see [`DenseLeaf`].
 pub(crate) fn dense_leaves(items: Vec<Item>, page_size: usize) -> Vec<Node> {
     let mut leaf = DenseLeaf::default();
     let mut parts = Vec::<Vec<Item>>::new();

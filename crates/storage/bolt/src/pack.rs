@@ -49,7 +49,7 @@ struct Leaves {
 
 impl Survey {
     /// Finds the leaves that are worth packing in the tree below `root`. Reading starts at the key
-    /// `from`, and stops once the leaves read occupy at least `pages_max` pages.
+    /// `from`, and stops when the leaves that were read occupy at least `pages_max` pages.
     pub(crate) fn take(
         store: &Store,
         (root, limit): (PageId, PageId),

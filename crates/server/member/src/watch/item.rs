@@ -61,7 +61,7 @@ pub enum WatchItem {
     },
     /// Tells the client that it has received all events up to `revision`.
     Progress {
-        /// ID of the watcher; `None` when the response is about all watchers of the stream.
+        /// ID of the watcher; `None` when the response applies to all watchers of the stream.
         id: Option<i64>,
         /// The revision up to which all events have been sent.
         revision: Revision,

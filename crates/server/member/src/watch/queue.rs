@@ -20,15 +20,15 @@ use crate::options::tuning::Tuning;
 /// Maximum size in bytes of the responses that are taken from the queue together and sent in one
 /// write. A single response above this size needs a memory reservation.
 ///
-/// The transport buffers about this many bytes without charging them to a memory budget. With a
+/// The transport buffers roughly this many bytes without charging them to a memory budget. With a
 /// larger value, the server would notice too late that a client does not read.
 const TAKEN_BYTES: usize = limits::RESPONSE_SMALL_BYTES;
 /// The number of responses that Go's etcd queues for a stream, whatever their size.
 ///
 /// Queued events survive a compaction. But a watcher whose events the queue has refused must read
 /// them from the history later, and is canceled if they were compacted meanwhile. To avoid
-/// canceling watchers that Go would keep, [`Items::fixed_limit`] applies only once the queue has
-/// this many responses.
+/// canceling watchers that Go would keep, [`Items::fixed_limit`] applies only when the queue has at
+/// least this many responses.
 const GO_RESPONSES: usize = 128;
 
 #[derive(Default)]
@@ -36,10 +36,11 @@ struct Items {
     items: VecDeque<WatchItem>,
     /// Number of events in `items`.
     events: usize,
-    /// Size of `items` in bytes. Events that consecutive responses share count once.
+    /// Size of `items` in bytes. If consecutive responses share their events, those events are
+    /// counted only one time.
     bytes: usize,
-    /// Size of the largest response offered since the queue was last empty. It is added to the
-    /// queue's size limit, so that one large delete does not make a watcher fall behind.
+    /// Size of the largest response offered since the queue was last empty. It is added to
+    /// [`Items::fixed_limit`], so that one large delete does not make a watcher fall behind.
     largest_bytes: usize,
     /// Set if the queue has refused events. The affected watchers resume once the queue has shrunk
     /// to this many bytes, and to half of its maximum number of responses.
@@ -78,8 +79,8 @@ impl Items {
         self.items.push_back(item);
     }
 
-    /// Clears [`Items::oversize`] if `item` ends the watcher that the oversize response was for. No
-    /// memory must be reserved for that watcher any more, and the client may reuse its ID for a new
+    /// Clears [`Items::oversize`] if `item` ends the watcher that the oversize response was for.
+    /// That watcher no longer needs a memory reservation, and the client may reuse its ID for a new
     /// watcher.
     #[inline]
     fn forget_oversize_of(&mut self, item: &WatchItem) {
@@ -265,7 +266,7 @@ impl Queue {
             self.changed.notify_one();
         }
 
-        // The watchers resume only when the queue has drained to half of its present size (or of
+        // The watchers resume only when the queue has drained to half of its current size (or of
         // its limit, if that is smaller), so that their events are not refused again immediately.
         let before = items.resume_bytes.replace(items.bytes.min(bytes_max) / 2);
 
@@ -360,8 +361,9 @@ impl Queue {
         let is_short = items.items.len() <= self.responses_max / 2;
         items.is_reserved = is_reserved;
 
-        // The queue has refused events, and has drained far enough to accept them again. If it had
-        // only too many responses, `resume_bytes` is `usize::MAX`, so `is_short` alone decides.
+        // The queue has refused events, and has drained far enough to accept them again. If the
+        // only reason was too many responses, `resume_bytes` is `usize::MAX`, so `is_short` alone
+        // decides.
         if items.resume_bytes.is_some_and(|bytes| is_short && items.bytes <= bytes) {
             // A refused response that alone exceeds the queue's limit would only be refused again.
             // So the reader must reserve memory for it before the watchers resume. `oversize` is
