@@ -1,6 +1,7 @@
 //! Asks the kernel to load the parts of the file that a long scan will probably read next.
 //!
-//! The kernel's own read-ahead is off, because it doubles the disk reads of single lookups.
+//! The engine turns the kernel's own read-ahead off, because it doubles the disk reads of single
+//! lookups.
 
 use std::ops::Range;
 
@@ -30,8 +31,9 @@ pub(crate) struct Prefetcher {
 }
 
 impl Prefetcher {
-    /// Notes that a page was read, and prefetches the bytes after it. After 1 MiB of nearly
-    /// adjacent leaves, about 1 MiB is prefetched, so short and scattered scans waste little.
+    /// Notes that a page was read. If it is a leaf, may prefetch the bytes after it. After 1 MiB of
+    /// nearly adjacent leaves, about 1 MiB is prefetched, so short and scattered scans waste
+    /// little.
     pub(crate) fn after(&mut self, store: &Store, id: PageId, page: &Page) {
         if page.kind == Kind::Leaf {
             request(store, self.advance(store.offset(id), page.bytes().len() as u64));
@@ -62,8 +64,8 @@ impl Prefetcher {
 pub(crate) fn ahead_of(store: &Store, read: Range<u64>) {
     let ahead = |offset: u64| offset.next_multiple_of(REQUEST_BYTES) + AHEAD_BYTES;
 
-    // Each read continues where the previous read's prefetching ended. The first read has no
-    // predecessor, so it prefetches from the beginning.
+    // The prefetching for each read continues where the prefetching for the previous read ended.
+    // The first read has no predecessor, so it prefetches from the beginning.
     let start = if read.start == 0 { 0 } else { ahead(read.start) };
     request(store, start..ahead(read.end));
 }

@@ -22,8 +22,9 @@ pub struct Scrubber {
 }
 
 impl Scrubber {
-    /// Reads the pages of the next rows, about `budget_bytes` of them. Returns the size of these
-    /// rows, or `None` if the pass has ended. A budget of 0 reads no row, and also yields `None`.
+    /// Reads the pages of the next rows, until the size of those rows reaches `budget_bytes`.
+    /// Returns the size of these rows, or `None` if the pass has ended. A budget of 0 reads no row,
+    /// and also yields `None`.
     ///
     /// # Errors
     /// [`BoltError::Io`] or [`BoltError::Corrupt`].

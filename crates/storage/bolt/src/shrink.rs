@@ -29,14 +29,15 @@ use crate::store::{FIRST_PAGE, Store};
 /// free pages earlier in the file.
 const FREE_PAGES_PER_MOVED_PAGE: u64 = 2;
 /// If the last pages of the file all belong to one large value, [`Bolt::move_tail`] has to search
-/// further back for the value's first page. Each attempt searches this many times as many pages.
+/// further back for the value's first page. Each attempt searches this many times as many pages as
+/// the previous attempt.
 const REACH_GROWTH: u64 = 4;
 
 impl Bolt {
-    /// Runs one step towards a shorter file. The step either moves about `pages` pages from the end
-    /// of the file to free positions before them, or truncates free pages at the end. Returns the
-    /// number of pages moved or truncated; 0 means that nothing can be gained now. Without other
-    /// commits in between, repeated calls reach 0.
+    /// Runs one step towards a shorter file. The step moves roughly `pages` pages from the end of
+    /// the file to earlier free positions if it can, and then truncates free pages at the end.
+    /// Returns the number of pages moved or the number truncated, whichever is larger; 0 means that
+    /// nothing can be gained now. Without other commits in between, repeated calls reach 0.
     ///
     /// # Errors
     /// Like [`Bolt::commit`].

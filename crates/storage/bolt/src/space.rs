@@ -8,8 +8,9 @@
 //! Uses:       `freeset`.
 //! Never:      accesses files.
 //! Invariants: pages that a durable meta page or a view refers to are never allocated. A page freed
-//!             by transaction T was used until T - 1. It may be reused when the *older* of the two
-//!             meta pages in the file is from T or later, and no view older than T can read it.
+//!             by transaction T was used until T - 1. It may be reused when two conditions hold:
+//!             the *older* of the two meta pages in the file is from T or later, and no view exists
+//!             that can read the page.
 //! Source:     docs/format/bolt.md 6.
 
 use std::collections::BTreeMap;
@@ -112,7 +113,7 @@ impl Space {
         self.pending.iter().any(|freed| freed.until > older_txid)
     }
 
-    /// Adds free pages that may be written at once. Used when a file is opened.
+    /// Adds free pages that may be written immediately. Used when a file is opened.
     pub(crate) fn add_free(&mut self, start: PageId, count: u64) -> Result<(), DoubleFreeError> {
         // Pages from the high-water mark on are outside the database. Only a corrupt tree refers to
         // them, so freeing them is reported like a double free.

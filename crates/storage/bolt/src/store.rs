@@ -196,8 +196,8 @@ impl Store {
     }
 
     /// Reads child `index` of a branch together with the following children that are near it in the
-    /// file, unless they have already been read. This saves system calls, which take most of the
-    /// time of a read when the file is in the page cache.
+    /// file, unless `ahead` already contains child `index`. This saves system calls, which take
+    /// most of the time of a read when the file is in the page cache.
     pub(crate) fn read_ahead(
         &self,
         branch: &Page,
@@ -296,8 +296,8 @@ impl Store {
 pub(crate) struct ReadAhead {
     offset: u64,
     bytes: Bytes,
-    /// Limit for the number of pages in the last read. It grows during a scan, so that a short scan
-    /// reads only a few pages.
+    /// Limit for the number of pages in the most recent read. The limit grows during a scan, so
+    /// that a short scan reads only a few pages.
     pages: u64,
 }
 

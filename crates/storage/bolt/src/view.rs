@@ -1,11 +1,12 @@
 //! A read-only view of the database after one commit.
 //!
-//! Owns:       an entry in the store's table of transactions that are being read. The entry exists
-//!             until the view and its clones are dropped.
+//! Owns:       a share of an entry in the store's table of transactions that are being read. The
+//!             entry exists until all views of that transaction are dropped.
 //! Uses:       `store`, `lookup`, `page`, `meta`.
 //! Never:      writes.
-//! Invariants: while a view exists, the pages that it can read are not overwritten, and the file is
-//!             not truncated below them.
+//! Invariants: while a view from the engine exists, the pages that it can read are not overwritten,
+//!             and the file is not truncated below them. A view from an `UnlockedReader` has no
+//!             such protection.
 //! Source:     docs/format/bolt.md 8; internals/disk-formats.md (image).
 
 use std::collections::BTreeMap;
@@ -50,8 +51,8 @@ type Buckets = BTreeMap<Bytes, BucketRoot>;
 impl Drop for Pinned {
     fn drop(&mut self) {
         let mut pins = self.store.pins();
-        // The entry always exists: `View::new` has counted this view in it, and only the last view
-        // of a transaction removes it.
+        // The entry always exists: `View::new` has counted this view in it, and the entry is
+        // removed only when no view of the transaction remains.
         if let Some(pin) = pins.get_mut(&self.meta.txid) {
             pin.views -= 1;
             if pin.views == 0 {
@@ -150,7 +151,7 @@ impl View {
     }
 
     /// Reads bytes from `offset` of the view's *image*: a complete database file with the content
-    /// of this view, as it is needed for a copy. The image consists of two meta pages that both
+    /// of this view, suitable for making a copy. The image consists of two meta pages that both
     /// describe this view's state, and then all other pages. Returns the number of bytes read,
     /// which is less than the size of `buf` only at the end of the image.
     ///
@@ -226,7 +227,8 @@ impl View {
     fn image_head(&self) -> Vec<u8> {
         let (store, meta) = self.parts();
 
-        // Page 0 gets transaction number `txid` and page 1 gets `txid - 1`, so `txid` cannot be 0.
+        // Page 0 gets transaction number `txid` and page 1 gets `txid - 1`, so `txid` must be at
+        // least 1.
         let txid = meta.txid.max(1);
         let mut head = Vec::with_capacity(2 * store.page_size);
         for slot in 0..FIRST_PAGE {
@@ -273,7 +275,7 @@ impl View {
         }
 
         // If two threads read the buckets at the same time, both have the same result, and one of
-        // them is kept.
+        // the two results is stored.
         Ok(self.pinned.buckets.get_or_init(|| buckets))
     }
 
@@ -374,7 +376,7 @@ impl View {
 /// A scan in progress. In a corrupt file that was not checked, branches may refer to the same page
 /// repeatedly. Therefore a scan may visit at most as many pages as the database has.
 struct Visiting<'a, 'v> {
-    /// The first key for which `visit` is called.
+    /// `visit` is called only for this key and higher keys.
     from: &'a [u8],
     visit: &'a mut VisitItem<'v>,
     depth: usize,

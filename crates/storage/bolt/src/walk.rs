@@ -30,8 +30,8 @@ pub(crate) struct Walk<'a> {
     /// Pages whose subtrees are skipped.
     pub(crate) skip: Option<&'a PageSet>,
     /// Roots of the subtrees that `View::scan_part` has already checked (see [`Walk::adopt`]). The
-    /// walk skips the first reference to each of these roots. It follows a second reference, finds
-    /// the page in `seen`, and reports corruption.
+    /// walk skips the first reference to each of these roots. If there is a second reference, the
+    /// walk follows it, finds the page in `seen`, and reports corruption.
     adopted: BTreeSet<PageId>,
     /// A callback that is called for each row, except for the rows of nested buckets.
     pub(crate) visit: Option<&'a mut VisitRow<'a>>,
@@ -72,8 +72,9 @@ impl<'a> Walk<'a> {
     }
 
     /// Treats the pages that [`crate::View::scan_part`] has already checked as visited, so that the
-    /// walk need not read them. If `part` shares pages with a part adopted earlier, it is ignored.
-    /// The walk then reads its pages after all, and reports any page that is used twice.
+    /// walk need not read them. If `part` shares pages with a part adopted earlier, `part` is
+    /// ignored. The walk then reads the pages of `part` again, and reports any page that is used
+    /// twice.
     pub(crate) fn adopt(&mut self, part: CheckedPart) {
         if self.seen.insert_all(&part.pages) {
             self.adopted.extend(part.roots);

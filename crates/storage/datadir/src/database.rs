@@ -20,7 +20,7 @@ use crate::BackupError;
 use crate::rows::{CONSISTENT_INDEX, Rows, TERM};
 
 /// How long to keep trying to copy the database of a busy member. A copy succeeds only if it fits
-/// between two commits of the database, which can follow each other after 100 ms.
+/// between two commits of the database, and commits can be as little as 100 ms apart.
 const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the next commit of the member's database, so that the copy can start right
 /// after it.
@@ -32,7 +32,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Buckets that describe the old cluster. They are emptied in the copy.
 const OF_CLUSTER: [Bucket; 3] = [Bucket::Cluster, Bucket::Members, Bucket::MembersRemoved];
 
-/// Copies the state of the database at `from` after its last commit.
+/// Copies the database at `from`, in the state that its most recent commit produced.
 pub(crate) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), BackupError> {
     read_one_commit(disk, from, |reader| try_copy(disk, reader, to))
 }

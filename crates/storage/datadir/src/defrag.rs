@@ -18,7 +18,7 @@ use disk::{Disk, Paths};
 use crate::{BackupError, disk_for_member};
 
 const COPY_NAME: &str = "db.tmp.defrag";
-/// Time to wait for the lock before the user is told about it.
+/// Time to wait for the lock before the user is told that the command is waiting.
 const QUIET_WAIT: Duration = Duration::from_secs(1);
 const LOCK_BACKOFF: Duration = Duration::from_millis(50);
 
@@ -31,8 +31,8 @@ pub struct Sizes {
     pub after: u64,
 }
 
-/// Defragments the database in a data directory. If a member is using it, this calls `waiting` once
-/// and waits until the member stops.
+/// Defragments the database in a data directory. If a member is using the database, this function
+/// waits until the member stops. It calls `waiting` one time, if the wait lasts a second or longer.
 ///
 /// # Errors
 /// Fails if there is no database, if it is corrupt, or if the copy cannot be written.
@@ -56,7 +56,8 @@ pub fn run_on(
     drop(disk.open(&db, disk::OpenMode::Read).map_err(BackupError::io("stat", &db))?);
 
     // The copy gets new checksums. So corruption that only the check of the whole file reveals,
-    // such as a lost write, could never be found again.
+    // such as a lost write, could not be found in the copy. The original is therefore checked
+    // first.
     let database = open(disk, &db, waiting)?.check()?;
 
     // `database` holds the lock until the copy has replaced the file, so no member can start and

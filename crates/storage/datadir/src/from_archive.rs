@@ -172,8 +172,8 @@ fn row_op(Row { bucket, key, value }: Row) -> Result<Op, BackupError> {
     known.map(|bucket| Op::put(bucket, key, value)).ok_or_else(unknown)
 }
 
-/// Returns what the replay starts with: the settings of the member that archived the database (the
-/// *base*), and raft's state at the last entry in that database.
+/// Returns what the replay starts with: the settings of the member that wrote the *base* (the
+/// archived copy of the database), and raft's state at the last entry in the base.
 fn start(plan: &Plan<'_>, head: Head) -> (Settings, SnapshotBase) {
     let (history, base) = plan.start();
     let settings = Settings {

@@ -9,8 +9,9 @@ use std::sync::Arc;
 use disk::{Disk, Paths};
 use osdisk::OwnerDisk;
 
-/// Returns the file system for changing a member's data directory. New files belong to the owner of
-/// its database.
+/// Returns the file system for changing a member's data directory. If root runs the command, new
+/// files get the owner of the first of these paths that exists and does not belong to root: the
+/// database, the directory `member/snap`.
 #[must_use]
 pub fn disk_for_member(data_dir: &Path) -> Arc<dyn Disk> {
     let paths = Paths::new(data_dir, None);

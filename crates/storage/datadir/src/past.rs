@@ -4,8 +4,8 @@
 //! Uses:       `wal`.
 //! Never:      locks, repairs or renames a file.
 //! Invariants: the entries follow the snapshot without a gap. They reach at least to the last entry
-//!             that this member has acknowledged. The last entries may not have reached a quorum,
-//!             so their clients may not have a response yet.
+//!             that this member has acknowledged. The last entries might not have reached a quorum,
+//!             so their clients might not have a response yet.
 //! Source:     internals/disk-formats.md; etcdctl 3.4.
 
 use std::path::{Path, PathBuf};

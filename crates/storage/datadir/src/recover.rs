@@ -6,8 +6,8 @@
 //!
 //! Owns:       the new directory.
 //! Uses:       the code of `backup` and `snapshot restore`.
-//! Never:      changes a source. Each source directory is locked, so that its member cannot start
-//!             meanwhile.
+//! Never:      changes a source. The database of each source directory is locked, so that its
+//!             member cannot start meanwhile. (The fallback of [`Found::salvage`] takes no lock.)
 //! Invariants: those of the module `staging`: a server never starts from an incomplete directory.
 //! Source:     raft thesis 3.6.1 (which of two logs is more up to date); decision 0043.
 
@@ -118,7 +118,7 @@ impl Found {
         let (index, _, revision, keys) =
             if is_there { read_database(disk.as_ref(), &db)? } else { Default::default() };
 
-        // The log is read only from the chosen snapshot on. A snapshot that is newer than the
+        // Reading of the log starts at the chosen snapshot. A snapshot that is newer than the
         // database would skip entries that the database lacks, so such snapshots are ignored.
         let past = source.read(Some(index))?;
         let is_log_empty = past.last_index() == LogIndex(0);
@@ -289,7 +289,8 @@ impl Recovery {
         let mut replay =
             Replay::begin(file, settings, tree::base(&past)?, None, Compacted::Pending)?;
 
-        // A restored saved database has no entries after its snapshot, and so nothing to catch up.
+        // If the source was a saved database, the new log has no entries after its snapshot, so
+        // there is nothing to apply.
         if !past.entries.is_empty() {
             let flow = replay.apply_all(past.entries)?;
             assert!(flow.is_continue(), "a replay without a last revision ended early");

@@ -64,7 +64,7 @@ pub(crate) struct Replay {
     /// The revision to restore, if any. The replay ends before the first entry that would create a
     /// higher revision.
     last_revision: Option<Revision>,
-    /// Set once an entry has exceeded `last_revision`. `machine` cannot undo that entry, so this
+    /// Set when an entry has exceeded `last_revision`. `machine` cannot undo that entry, so this
     /// field keeps what `finish` needs from just before it: the bookkeeping rows of
     /// `Machine::meta_ops`, such as the consistent index, and the outcome to report.
     end: Option<(Vec<Op>, Outcome)>,
@@ -97,9 +97,9 @@ impl Replay {
         let (machine, restored) = Machine::restore(&changes.committed, settings, base)?;
         changes.overlay.extend(restored.ops);
 
-        // Each replayed compaction overwrites the row with the compaction revision, which makes
-        // earlier revisions unreadable. Save the row as it is before the replay, so that `finish`
-        // can write it back for `Compacted::Kept`.
+        // Each replayed compaction overwrites the row that stores the compaction revision, and so
+        // makes earlier revisions unreadable. Save the row as it is before the replay, so that
+        // `finish` can write it back for `Compacted::Kept`.
         let value = changes.committed.0.get(Bucket::Meta.name(), SCHEDULED_COMPACT)?;
         let compaction =
             Op { bucket: Bucket::Meta, key: Bytes::from_static(SCHEDULED_COMPACT), value };
@@ -290,7 +290,8 @@ fn change_members(machine: &mut Machine, entry: &Entry) -> Result<Applied, Fatal
         }
     }
 
-    // A cluster without voters could never commit again, so the last voter stays.
+    // A cluster without voters could never commit again, so a change that would leave no voter has
+    // no effect on the two lists.
     if changed.voters.is_empty() {
         changed.clone_from(machine.conf_state());
     }

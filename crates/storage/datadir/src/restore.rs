@@ -169,8 +169,9 @@ pub(crate) fn restore(
         changes.extend(tree::adopt(&rows, &tree, cluster, start)?);
     }
 
-    // Record where the new cluster's data came from. The exception is a snapshot of Go's etcd whose
-    // revision is not raised: it gets no rows that Go's restore tool would not write.
+    // Record where the new cluster's data came from. The exception is a snapshot that Go's etcd
+    // wrote, if its revision is not raised: that database gets no rows that Go's restore tool would
+    // not write.
     if is_from_etch || options.raise_by != 0 {
         let fingerprint = rows.fingerprint(raised, &tree)?;
         changes.push(Origin { cluster: cluster.0, fingerprint, ..origin(&rows)? }.to_op());
@@ -180,7 +181,8 @@ pub(crate) fn restore(
     let mut database = database.check()?;
     database.commit(&database::batch(changes))?;
 
-    // A snapshot of Go's etcd or of an older release may have compacted values in its unused pages.
+    // If Go's etcd or an older release of etch wrote the snapshot, its unused pages may still
+    // contain values that a compaction has deleted.
     database.erase_unused()?;
     drop(database);
 
@@ -236,7 +238,7 @@ pub fn checksum(disk: &dyn Disk, path: &Path) -> Result<[u8; 32], BackupError> {
 pub fn raise_past(revision: Revision, seen: u64) -> i64 {
     // `seen` is 0 if it is unknown, and the gap must not be negative. The upper limit keeps the
     // sums below from overflowing, and `max` keeps `clamp` from panicking if `revision` is above
-    // it.
+    // that limit.
     let seen = seen.cast_signed().clamp(revision.0, REVISION_MAX.max(revision.0));
     let gap = seen - revision.0;
     let rounded_gap = (gap + RAISE_DEFAULT / 2) / RAISE_DEFAULT * RAISE_DEFAULT;
@@ -246,8 +248,8 @@ pub fn raise_past(revision: Revision, seen: u64) -> i64 {
 /// Describes the cluster that wrote a saved database. The caller fills in the new cluster's fields.
 fn origin(rows: &Rows) -> Result<Origin, BackupError> {
     let (LogIndex(index), Term(term)) = rows.position()?;
-    // Only etch records the cluster ID in its database. The ID 0 stands for Go's etcd, which
-    // includes a database of etch to which Go's etcd has since applied entries.
+    // Only etch records the cluster ID in its database. The ID 0 means that Go's etcd was the last
+    // to apply entries to the database, even if etch created the database.
     let source = rows.v2_position()?.map_or(ClusterId(0), |position| position.cluster_id);
     Ok(Origin {
         source: source.0,
@@ -313,8 +315,8 @@ fn copy(
     let mut expected = [0; 32];
     from.read_exact_at(len, &mut expected).map_err(BackupError::io("read", path))?;
 
-    // Hashing takes about half of the time, so another thread hashes while the calling thread reads
-    // and writes.
+    // Hashing accounts for roughly half of the total running time, so another thread hashes while
+    // the calling thread reads and writes.
     let found = std::thread::scope(|scope| {
         let (sender, chunks) = mpsc::sync_channel::<Bytes>(CHUNKS_MAX);
         let sum = scope.spawn(move || {

@@ -52,7 +52,7 @@ impl Saved {
     /// Returns the v2 node at `user_path`, followed by all nodes under it, including hidden nodes.
     /// `user_path` and the returned paths are as clients see them, without the internal prefix
     /// `/1`. `None` if the file has no v2 tree, or if its tree is outdated because Go's etcd has
-    /// written to the database since.
+    /// written to the database without updating the tree.
     ///
     /// # Errors
     /// The file cannot be read, or its v2 rows are corrupt.

@@ -18,8 +18,8 @@ use crate::restore::HASH_BYTES;
 /// Size in bytes of one read.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Completes a snapshot file: cuts the file after the database in its first `length` bytes, appends
-/// the SHA-256 of those bytes, and syncs the file.
+/// Completes a snapshot file: truncates the file to its first `length` bytes, which contain the
+/// database, appends the SHA-256 of those bytes, and syncs the file.
 pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(), BackupError> {
     assert!(
         crate::restore::has_hash(length + HASH_BYTES),

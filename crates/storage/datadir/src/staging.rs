@@ -58,9 +58,9 @@ impl Part {
     fn new(disk: &dyn Disk, dir: &Path) -> Self {
         // A trailing slash would turn the suffix into a separate path component.
         let finished: PathBuf = dir.components().collect();
-        // The lookup fails if, for example, a parent is a file or may not be searched. The
-        // directory then counts as missing. Creating the temporary directory beside it fails for
-        // the same reason, and reports the error.
+        // The lookup fails if, for example, a parent is a file, or permission to search the parent
+        // is denied. The directory then counts as missing. Creating the temporary directory beside
+        // it fails for the same reason, and reports the error.
         let exists = disk.exists(&finished).unwrap_or(false);
         let mut unfinished = finished.clone().into_os_string();
         unfinished.push(format!("{}{UNFINISHED}", if exists { '/' } else { '.' }));
@@ -151,8 +151,9 @@ impl StagedDirectory {
             && self.disk.exists(&auto.join("staged/member")).is_ok_and(|exists| !exists)
     }
 
-    /// Removes the file `auto/state` of a former member. It may record a conflict or an unfinished
-    /// recovery, which the next start would apply to the new data. The rest of `auto` stays.
+    /// Removes the file `auto/state` of a former member. The file may record a conflict or an
+    /// unfinished recovery, which the next start would apply to the new data. The rest of `auto`
+    /// stays.
     fn remove_auto_state(&self) -> Result<(), BackupError> {
         let auto = self.data_dir.join(AUTO);
         let state = auto.join("state");
@@ -189,7 +190,7 @@ impl StagedDirectory {
     }
 
     /// Renames the staged files and directories to their final names, and removes the temporary
-    /// directories. If a step fails, it also tries to remove what it has already renamed.
+    /// directories. If a step fails, this method also tries to remove what it has already renamed.
     pub(crate) fn finish(&self) -> Result<(), BackupError> {
         let mut named = Vec::new();
         let finished = self.remove_auto_state().and_then(|()| {

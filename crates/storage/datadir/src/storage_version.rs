@@ -59,8 +59,8 @@ pub enum MigrationError {
     )]
     V2Data,
     /// The log has an entry that the requested release cannot apply. A raft snapshot would keep the
-    /// release from replaying the entry, but may not cover it, because the entry is not applied to
-    /// the database yet.
+    /// release from replaying the entry. But a snapshot must not cover this entry, because the
+    /// entry is not applied to the database yet.
     #[error(
         "the target release cannot apply entry {0}, which the member has not applied yet; start the member, then stop it with SIGTERM"
     )]
@@ -160,8 +160,8 @@ fn check(past: &Past, current: ClusterVersion, target: ClusterVersion) -> Result
     }
 }
 
-/// Writes a snapshot at the last `applied` entry, if `target` would otherwise replay an entry that
-/// it cannot apply.
+/// Writes a snapshot at `applied`, the index of the last applied entry, if `target` would otherwise
+/// replay an entry that it cannot apply.
 fn hide_harmful_entries(
     source: &Source,
     mut past: Past,
@@ -187,7 +187,7 @@ fn hide_harmful_entries(
     }
 
     // The snapshot needs the v2 tree and the members as they were at `applied`. The term is missing
-    // if the log ends before `applied`, so that the log does not belong to this database.
+    // if the log ends before `applied`, which means that the log does not belong to this database.
     let term = past.term_at(applied).ok_or_else(|| past.apart_from(applied))?;
     past.entries.retain(|entry| entry.index <= applied.0);
     assert_eq!(past.last_index(), applied, "the snapshot would have the tree of another index");
@@ -199,14 +199,15 @@ fn hide_harmful_entries(
     let (mut log, replay) =
         Wal::open(Arc::clone(&source.disk), &source.wal, start, wal::Options::default())?;
 
-    // The `.snap` file goes first, so that the log never names a snapshot that does not exist.
+    // The `.snap` file is written first, so that the log never names a snapshot that does not
+    // exist.
     let metadata =
         SnapshotMetadata { conf_state: conf_state.clone(), index: applied.0, term: term.0 };
     let snapshot = Snapshot { data: state.v2.to_json().into(), metadata };
     SnapStore::new(Arc::clone(&source.disk), &source.snap).save(&snapshot)?;
 
-    // A start ignores a snapshot record above the log's commit index, and the stored commit index
-    // may lag behind `applied`. So the commit index is raised first.
+    // A member that starts up ignores a snapshot record above the log's commit index, and the
+    // stored commit index may lag behind `applied`. So the commit index is raised first.
     log.append(
         &[],
         Some(&HardState { commit: replay.hard_state.commit.max(applied.0), ..replay.hard_state }),

@@ -2,8 +2,8 @@
 //!
 //! Owns:       nothing.
 //! Uses:       `replay`.
-//! Never:      applies v3 requests. `apply` is told that the database already contains their
-//!             effects.
+//! Never:      applies v3 requests that change v3 data. Either `apply` is told that the database
+//!             already contains their effects, or it gets empty entries instead of them.
 //! Invariants: the tree equals the member's own tree at the same index, including its event history
 //!             and indexes.
 //! Source:     docs/format/engine-rows.md ("an entry at or below `consistent_index`").
@@ -56,7 +56,7 @@ impl V2State {
         let is_placeholder = |member: &Member| member.name == PLACEHOLDER_NAME;
         match members.get(&self.local) {
             Some(local) if members.len() == 1 => Owner::Alone(local),
-            // The log's own ID is not a member, and there is no member except a backup's
+            // No member has the ID in the log's metadata, and there is no member except a backup's
             // placeholder.
             None if members.values().all(is_placeholder) => Owner::Backup,
             // The cluster has several members, or the directory's own member is not among the
@@ -80,7 +80,8 @@ pub enum Owner<'a> {
     /// The directory belongs to no member yet: it is a backup, from which `--force-new-cluster`
     /// makes a cluster.
     Backup,
-    /// The directory belongs to one of several members; this is their number.
+    /// The directory belongs to one of several members, or to a former member. The field is the
+    /// number of members in the cluster.
     OneOf(usize),
 }
 
@@ -124,8 +125,8 @@ pub(crate) fn end_state(past: &Past) -> Result<Frozen, BackupError> {
 }
 
 /// Besides the v2 tree, the database stores a history of v2 changes: their events, and who made
-/// each change (its author). Returns the row changes that add the log's remaining v2 requests to
-/// that history.
+/// each change (its author). Returns the row changes that extend that history with the log's v2
+/// requests that the history does not contain yet.
 pub(crate) fn history_rows(rows: &Rows, past: &Past) -> Result<Vec<Op>, BackupError> {
     let wal::Metadata { node_id, cluster_id } = past.metadata;
     let (mut machine, restored) =

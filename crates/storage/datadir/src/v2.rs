@@ -47,8 +47,8 @@ use crate::{BackupError, database, disk_for_copy, tree};
 /// Name of the only member in a backup. This member does not exist: `--force-new-cluster` replaces
 /// it by a real one.
 pub(crate) const PLACEHOLDER_NAME: &str = "etcdctl-v2-backup";
-/// Peer URL of the only member in a backup. It reminds users who have forgotten
-/// `--force-new-cluster` and look for the reason in the log.
+/// Peer URL of the only member in a backup. It is a hint for users who have forgotten
+/// `--force-new-cluster` and search the server's log messages for the cause of the failure.
 const PLACEHOLDER_URL: &str = "http://use-flag--force-new-cluster:2080";
 /// While the backup's log is written, it is flushed whenever this many bytes of entries are queued.
 const WRITE_BYTES: usize = 4 << 20;
@@ -170,8 +170,8 @@ fn prepare(disk: &Arc<dyn Disk>, options: &Options) -> Result<StagedDirectory, B
         return Err(BackupError::LogExists);
     }
 
-    // The error message for a failed `mkdir` names the topmost missing directory. It is looked up
-    // beforehand, because `create` may create some directories before it fails.
+    // The error message for a failed `mkdir` names the topmost missing directory. That directory is
+    // looked up beforehand, because `create` may create some directories before it fails.
     let missing = first_missing(disk.as_ref(), &options.backup_dir);
     let created = staged.create();
     created
@@ -220,8 +220,9 @@ impl Backup<'_> {
             database_index = Some(index);
         }
 
-        // The log is read from a raft snapshot on, and that snapshot must not be newer than the
-        // copied database. Otherwise the entries between the two would be missing from the backup.
+        // Reading of the log starts at a raft snapshot, and that snapshot must not be newer than
+        // the copied database. Otherwise the entries between the two would be missing from the
+        // backup.
         let mut past = source.read(database_index)?;
 
         // The backup marks its whole log as committed, so its cluster would apply even writes that
@@ -307,8 +308,8 @@ impl Backup<'_> {
         let identity = self.cluster.identity;
         let mut log = Wal::create(Arc::clone(self.disk), &self.paths.wal, identity, options)?;
 
-        // A start ignores a snapshot record above the log's commit index, so the commit index is
-        // written first.
+        // A member that starts up ignores a snapshot record above the log's commit index, so the
+        // commit index is written first.
         let committed = |commit| HardState { term: past.term.0, vote: 0, commit };
         log.append(&[], Some(&committed(start.index)))?;
         log.save_snapshot(&WalSnapshot {
@@ -434,7 +435,7 @@ fn only_v3(entry: &Entry) -> Entry {
 
 /// The new cluster for which a copy is made.
 pub(crate) struct NewCluster {
-    /// IDs of the cluster and its member, for the head of the log.
+    /// IDs of the cluster and its member, for the log's metadata record.
     identity: Metadata,
     /// The only member of the new cluster.
     member: Member,

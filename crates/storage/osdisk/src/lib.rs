@@ -4,7 +4,7 @@
 //! Uses:       `disk` (traits), `platform`, `nix` (flock), `std::fs`.
 //! Never:      buffers data, maps files into memory, or retries a failed sync.
 //! Invariants: each method makes the system call that its name says, and repeats an interrupted
-//!             call. A lock is held exactly as long as the file on which it was taken.
+//!             call. A lock is held until the file handle on which it was taken is dropped.
 //! Source:     internals/disk-formats.md (modes 0700 and 0600, OFD locks for WAL, flock for the
 //!             database).
 

@@ -86,7 +86,8 @@ impl Disk for OwnerDisk {
             return OsDisk.open(path, mode);
         }
 
-        // Only a new file may change its owner. Exclusive creation tells whether the file is new.
+        // The owner may be changed only if the file is new. Exclusive creation tells whether the
+        // file is new.
         match OsFile::open(path, OpenMode::CreateNew) {
             Ok(created) => {
                 self.give_away(&created.file)?;

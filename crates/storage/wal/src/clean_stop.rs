@@ -1,12 +1,12 @@
 //! Records at a clean stop which entries at the end of the log the member has not acknowledged to
 //! clients. `--force-new-cluster` and backups may leave those entries out.
 //!
-//! The commit index in the log does not show which entries those are. It is written late, so a
-//! killed member may have acknowledged entries with higher indexes.
+//! The commit index in the log does not show which entries those are. The commit index is written
+//! late, so a killed member may have acknowledged entries with higher indexes.
 //!
 //! Owns:       the file `clean-stop.tmp` next to the segments.
-//! Invariants: a record is valid only while the log ends with the entry that it names. Without a
-//!             valid record, every entry counts as possibly acknowledged.
+//! Invariants: a clean-stop record is valid only as long as the log ends with the entry that the
+//!             record names. Without a valid record, every entry counts as possibly acknowledged.
 //! Source:     docs/format/wal.md, "Clean stop".
 
 use std::io;

@@ -11,7 +11,8 @@ pub(crate) const SNAP_SUFFIX: &str = ".snap";
 /// Suffix of databases received with a snapshot.
 pub(crate) const SNAP_DB_SUFFIX: &str = ".snap.db";
 
-/// Name of a segment: the segment's sequence number and the index of its first entry.
+/// Name of a segment: the segment's sequence number, and the index after the end of the log when
+/// the segment was started (0 for the first segment).
 pub(crate) fn segment(sequence: u64, index: LogIndex) -> String {
     format!("{sequence:016x}-{:016x}{SEGMENT_SUFFIX}", index.0)
 }

@@ -41,8 +41,8 @@ pub fn purge(
         let failed = |source| WalError::io("purge wal segment", &path, source);
         let file = disk.open(&path, OpenMode::ReadWrite).map_err(failed)?;
 
-        // The open log locks the segments that a restart needs. Skipping a locked segment would
-        // leave a gap in the sequence numbers.
+        // An open `Wal` holds a lock on each segment that a restart needs. Skipping a locked
+        // segment would leave a gap in the sequence numbers.
         if !file.try_lock(LockKind::Ofd).map_err(failed)? {
             break;
         }

@@ -87,9 +87,9 @@ impl<'a> RecordReader<'a> {
         end: u64,
     ) -> Result<Self, WalError> {
         let mut reader = Self::new(std::slice::from_ref(segment))?;
-        // The file is shorter than `offset` if it was truncated since the caller last read it, as a
-        // purged segment is. It then counts as ending at `offset`, so that `len - offset` cannot
-        // underflow.
+        // The file is shorter than `offset` if it was truncated after the caller's previous read,
+        // which happens to a purged segment. The file is then treated as ending at `offset`, so
+        // that `len - offset` cannot underflow.
         reader.chunk.len = reader.chunk.len.min(end).max(offset);
         Ok(Self { offset, head_read: offset > 0, crc, ..reader })
     }
@@ -226,7 +226,7 @@ impl<'a> RecordReader<'a> {
             if is_crc_record { self.crc } else { crc32c::crc32c_append(self.crc, &record.data) };
 
         // When reading starts in the middle of the log, the running checksum is still 0. The
-        // checksum at the start of the first segment is then accepted as given.
+        // checksum record of the first segment that is read is then accepted without verification.
         let starts_reading = is_crc_record && crc == 0;
         if !starts_reading && crc != record.crc {
             return Some((format!("checksum {crc:08x}"), format!("{:08x}", record.crc)));
@@ -353,7 +353,7 @@ fn announced_len(start: &[u8]) -> Option<u64> {
 /// The part of a segment that is in memory.
 #[derive(Default)]
 struct Chunk {
-    /// Length of the whole segment file.
+    /// Length of the whole segment file, or the end that [`RecordReader::resume`] has set instead.
     len: u64,
     /// Offset in the segment at which the part in memory starts.
     start: u64,

@@ -3,8 +3,9 @@
 //! Owns:       the encodings of `walpb`.
 //! Uses:       the field codec of `proto::raftpb`, `crc32c`.
 //! Never:      accesses files.
-//! Invariants: the length of a frame is a multiple of eight bytes; the length field includes the
-//!             number of padding bytes.
+//! Invariants: the length of a frame is a multiple of eight bytes; the length field stores the
+//!             number of padding bytes separately from the record's length, which excludes the
+//!             padding.
 //! Source:     internals/disk-formats.md.
 
 use bytes::Bytes;

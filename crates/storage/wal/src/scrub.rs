@@ -28,15 +28,15 @@ impl Scrubber {
         Self { segments, end, offset: 0, crc: 0 }
     }
 
-    /// Checks the next records, about `budget_bytes` of them. Returns their size, or `None` if the
-    /// pass has ended.
+    /// Checks the next records, whose total size is roughly `budget_bytes`. Returns their size, or
+    /// `None` if the pass has ended.
     ///
     /// # Errors
     /// [`WalError::Corrupt`], or file system errors.
     pub fn advance(&mut self, disk: &dyn Disk, budget_bytes: u64) -> Result<Option<u64>, WalError> {
         let Some(path) = self.segments.pop_front() else { return Ok(None) };
         match self.check(disk, path.clone(), budget_bytes) {
-            // The segment was purged since the pass began. Opening it then fails, or it is
+            // The segment was purged after the pass began. Opening it then fails, or it is
             // truncated while it is being read. Neither is corruption. The error is returned only
             // if the file still exists, or if that cannot be determined.
             Err(_) if disk.exists(&path).is_ok_and(|exists| !exists) => Ok(Some(0)),

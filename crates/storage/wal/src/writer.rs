@@ -168,8 +168,8 @@ impl Wal {
     /// cases where Go's etcd would cut off the log, this function reports corruption instead,
     /// because valid records could be lost; docs/format/wal.md lists the cases.
     ///
-    /// When this function returns, at most zeros follow the last record. Everything that was read
-    /// is durable, unless [`Options::no_sync`] is set.
+    /// When this function returns, nothing except zeros follows the last record. Everything that
+    /// was read is durable, unless [`Options::no_sync`] is set.
     ///
     /// # Errors
     /// The log is in use or corrupt, lacks a segment, or has no record of `start` with the same
@@ -521,7 +521,8 @@ impl Wal {
 }
 
 /// Deletes `<dir>.tmp`, the directory in which Go etcd prepares a new log, if it contains at most
-/// the first segment. A failure is ignored, because the directory only uses space.
+/// the first segment. A failure is ignored, because the leftover directory does no harm except to
+/// use disk space.
 fn remove_unfinished(disk: &dyn Disk, dir: &Path) {
     let mut name = dir.file_name().unwrap_or_default().to_os_string();
     name.push(".tmp");

@@ -36,7 +36,8 @@ pub(super) struct Appender {
     file_bytes: u64,
     is_journaled: bool,
     /// File offset up to which the preallocated space has been written, with records or with zeros
-    /// ahead of them (see [`JOURNAL_ZEROS_BYTES`]). It is updated only when zeros are written.
+    /// ahead of them (see [`JOURNAL_ZEROS_BYTES`]). Only a write that tries to add such zeros
+    /// updates this offset.
     zeroed: u64,
     buffer: Vec<u8>,
     /// Position in `buffer` at which the content begins. The bytes before it only align the content
@@ -156,9 +157,9 @@ impl Appender {
         Ok(records)
     }
 
-    /// Writes the buffer's first `len` bytes with direct I/O, leaving out the leading blocks that
-    /// are already in the file. Returns `false` if direct I/O is not possible, and the caller must
-    /// write through the page cache instead.
+    /// Writes the first `len` bytes of the buffer's content with direct I/O, leaving out the
+    /// leading blocks that are already in the file. Returns `false` if direct I/O is not possible;
+    /// the caller must then write through the page cache instead.
     fn write_directly(&mut self, len: usize) -> io::Result<bool> {
         let Some((_, block_bytes)) = self.direct else { return Ok(false) };
 
