@@ -54,7 +54,8 @@ fn read(source: &Source) -> Result<Inspection, BackupError> {
     // All rows are read before the log, which can take so long that a running member overwrites
     // their pages.
     let db = source.snap.join("db");
-    let stored = database::read_one_commit(&*source.disk, &db, |reader| read_rows(&Rows(reader.view())))?;
+    let stored =
+        database::read_one_commit(&*source.disk, &db, |reader| read_rows(&Rows(reader.view())))?;
 
     // Only the databases of 3.6 and later have a storage version.
     let is_before_3_6 = stored.storage_version.is_none();

@@ -54,7 +54,13 @@ fn an_unreadable_snapshot_file_is_not_taken_for_one_without_v2_data() {
     const FILE: &str = "/d/member/snap/0000000000000002-0000000000000003.snap";
     let mut member = Running::start();
     member.commit([Op::put(Bucket::Meta, &b"storageVersion"[..], &b"3.6.0"[..])]);
-    member.sim.disk().open(Path::new(FILE), OpenMode::CreateNew).unwrap().write_at(0, b"?").unwrap();
+    member
+        .sim
+        .disk()
+        .open(Path::new(FILE), OpenMode::CreateNew)
+        .unwrap()
+        .write_at(0, b"?")
+        .unwrap();
 
     let inspected = |disk| read(&Source::new(disk, Path::new("/d"), None));
     assert!(inspected(member.sim.disk()).unwrap().has_v2_data);

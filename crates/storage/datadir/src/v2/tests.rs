@@ -352,5 +352,8 @@ fn a_backup_directory_that_cannot_be_listed_does_not_count_as_empty() {
 
     let disk = failing_under(&member.sim, "/b/member/snap");
     let error = run_on(&disk, &to("/b", false), &mut |_| {}).unwrap_err();
-    assert_eq!(error.to_string(), "failed creating backup snapshot dir /b/member/snap: other error");
+    assert_eq!(
+        error.to_string(),
+        "failed creating backup snapshot dir /b/member/snap: other error"
+    );
 }

@@ -307,7 +307,9 @@ impl Chooser {
     /// that member still remembers a history (`bookmark`), whereas a freshly restored member
     /// remembers none.
     fn is_restored_again(&self, owners: &[(&Candidate, Owner)]) -> bool {
-        let Some(origin) = self.shared.state.origin().as_ref().map(Origin::label) else { return false };
+        let Some(origin) = self.shared.state.origin().as_ref().map(Origin::label) else {
+            return false;
+        };
         let is_earlier_restore = |(candidate, owner): &(&Candidate, Owner)| {
             *owner == Owner::Foreign
                 && candidate.id.cluster == self.cluster
@@ -407,7 +409,9 @@ impl Chooser {
             Label::Began(goal.revision),
             Label::Keys(self.options.sealer.fingerprint(), LogIndex(0)),
         ];
-        labels.extend(self.shared.state.origin().as_ref().map(Origin::label).into_iter().chain(forced));
+        labels.extend(
+            self.shared.state.origin().as_ref().map(Origin::label).into_iter().chain(forced),
+        );
 
         Choice {
             id,
