@@ -38,10 +38,11 @@ pub(crate) async fn downgrade(
             return Err(EtcdError::InvalidDowngradeTargetVersion.into());
         }
         let releases = call.handle().peer_releases();
-        let has_go_member = releases.iter().flatten().any(|it| it.go_minor().is_some());
-        if target == ClusterVersion::V3_4 && has_go_member {
-            let text = "etch: members of Go's etcd would exit during a downgrade to 3.4, or undo \
-                        it; move them to etch first";
+        if target == ClusterVersion::V3_4
+            && releases.iter().flatten().any(|it| it.go_minor() == Some(current))
+        {
+            let text =
+                "etch: members of etcd 3.5 would exit during a downgrade; move them to etch first";
             return Err(Error::new(GrpcCode::FailedPrecondition, text));
         }
         if action == DowngradeAction::Enable {
@@ -54,9 +55,11 @@ pub(crate) async fn downgrade(
 /// Starts a downgrade, and gives the leader a moment to lower the version.
 async fn enable(call: &mut Call, target: ClusterVersion) -> Result<()> {
     // Go's 3.4 knows nothing of downgrades, so it would leave this one in progress for ever, and
-    // Go's 3.5 refuses to start on such data. All members run etch, which keeps whichever version
-    // is set, so no downgrade needs to be recorded.
-    if target == ClusterVersion::V3_4 {
+    // Go's 3.5 refuses to start on such data. etch keeps whichever version is set, so the downgrade
+    // is recorded only if there is a Go member, which would otherwise raise the version again.
+    let has_go_member =
+        call.handle().peer_releases().iter().flatten().any(|it| it.go_minor().is_some());
+    if target == ClusterVersion::V3_4 && !has_go_member {
         return set(call, target).await;
     }
 

@@ -1,6 +1,6 @@
 //! Lowering the cluster version beside members of Go's etcd.
 
-use e2e::Program;
+use e2e::{Program, TIMEOUT, eventually, http};
 
 use super::{join, name_of, start_with, swap, v2, wait_cluster_version};
 
@@ -23,7 +23,7 @@ fn a_go_3_5_member_joins_after_a_downgrade_and_prevents_further_downgrades() {
     etch.ok("etch/raise-version", r#"{"version":"3.6"}"#);
     etch.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.5"}"#);
     let validate = || etch.call("maintenance/downgrade", r#"{"version":"3.4"}"#);
-    e2e::eventually("the downgrade to end", e2e::TIMEOUT, || validate().get("version").map(drop));
+    eventually("the downgrade to end", TIMEOUT, || validate().get("version").map(drop));
     join(&mut cluster, 0, Program::GoEtcd351);
     assert!(validate()["message"].to_string().contains("would exit"));
 }
@@ -65,4 +65,21 @@ fn a_cluster_that_was_lowered_to_3_4_can_be_upgraded_by_go_again() {
         swap(member, go);
         member.connect().put("k", "v");
     }
+}
+
+#[test]
+fn a_downgrade_to_3_4_beside_go_3_6_ends_when_all_members_run_etch() {
+    let mut cluster = start_with("release-lowest-mixed", &[Program::Ours], &[]);
+    let etch = cluster.connect(0);
+    etch.ok("etch/raise-version", r#"{"version":"3.5"}"#);
+    join(&mut cluster, 0, Program::Ours);
+    swap(cluster.member_mut(1), Program::GoEtcd36);
+    etch.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.4"}"#);
+    wait_cluster_version(cluster.member(1), "3.4");
+
+    swap(cluster.member_mut(1), Program::Ours);
+    eventually("the downgrade to end", TIMEOUT, || {
+        let response = http::get(cluster.member(0).peer(), "/downgrade/enabled").ok()?;
+        (response.body == "false").then_some(())
+    });
 }
