@@ -83,32 +83,30 @@ fn alarm_and_auth_reads_bypass_the_log_and_downgrade_lowers_the_version() {
     );
 }
 
+#[cfg(feature = "real")]
 #[test]
-fn upgrade_reports_a_v2_key_that_was_written_meanwhile_and_its_advice_works() {
+fn upgrade_reports_a_v2_key_that_a_lagging_member_has_accepted_and_its_advice_works() {
     let cluster = Cluster::with_options("raise-race", &[Program::Ours; 3], &[]);
-    let (client, member) = (cluster.connect(0), cluster.member(1));
+    let leader = cluster.wait_leader(TIMEOUT);
+    let (client, lagging) = (cluster.connect(leader), cluster.member((leader + 1) % 3));
     let v2 = |method, form| {
-        http::form(member.client(), method, "/v2/keys/lock", form).expect("a response").status
+        http::form(lagging.client(), method, "/v2/keys/lock", form).expect("a response").status
     };
-    let raise = || client.call("etch/raise-version", r#"{"version":"3.6"}"#);
+    let raise = |request| client.call("etch/raise-version", request);
+    let (real, dry) = (r#"{"version":"3.6"}"#, r#"{"version":"3.6","dry_run":true}"#);
+    eventually("all members to connect", TIMEOUT, || raise(dry).get("version").map(drop));
 
-    // A client takes and releases a lock, until the new version rejects one of its writes. In most
-    // runs, the rejected write is a release.
-    std::thread::scope(|scope| {
-        let locking = scope.spawn(|| while v2("PUT", "value=1") < 400 && v2("DELETE", "") < 400 {});
-        eventually("a raise", TIMEOUT, || {
-            raise();
-            locking.is_finished().then_some(())
-        });
-    });
+    // The member applies the new version only after its sync, and accepts v2 writes until then.
+    let slow = e2e::slow_syncs::SlowSyncs::begin(lagging.process_id(), 2_000);
+    assert_eq!(raise(real)["version"], "3.6.0");
+    assert_eq!(v2("PUT", "value=1"), 201);
+    drop(slow);
 
-    if v2("GET", "") == 200 {
-        let response = raise();
-        assert!(response["message"].to_string().contains("lower the version to 3.5"), "{response}");
+    let response = raise(real);
+    assert!(response["message"].to_string().contains("lower the version to 3.5"), "{response}");
 
-        client.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.5"}"#);
-        wait_for(member, "/version", r#""etcdcluster":"3.5.0""#);
-        assert_eq!(v2("DELETE", ""), 200);
-    }
-    eventually("a clean raise", TIMEOUT, || (raise()["version"] == "3.6.0").then_some(()));
+    client.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.5"}"#);
+    wait_for(lagging, "/version", r#""etcdcluster":"3.5.0""#);
+    assert_eq!(v2("DELETE", ""), 200);
+    eventually("a clean raise", TIMEOUT, || (raise(real)["version"] == "3.6.0").then_some(()));
 }
