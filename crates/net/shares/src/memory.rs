@@ -155,10 +155,7 @@ impl Memory {
             // requests wait needlessly. But returning that memory costs page faults, so that is
             // done only when memory gets scarce.
             let is_half_used = usage.resident + usage.promised > self.limit() / 2;
-            if is_half_used
-                && usage.trimmed_at.elapsed() >= TRIM_INTERVAL
-                && let Some(trim) = TRIM.get()
-            {
+            if is_half_used && usage.trimmed_at.elapsed() >= TRIM_INTERVAL {
                 trim();
                 usage.trimmed_at = Instant::now();
                 usage.resident = (self.measure)().unwrap_or(usage.resident);
