@@ -25,7 +25,7 @@ use wal::snap::SnapStore;
 use wal::{Replay, Wal};
 
 use super::error::{BootError, ContradictionError};
-use super::{newest_snapshot, start_of};
+use super::{io, newest_snapshot, start_of};
 use crate::options::Paths;
 
 /// The path in the v2 tree under which user keys are stored.
@@ -144,7 +144,7 @@ impl Pair<'_> {
     fn read_log_inside(&self) -> Option<Replay> {
         let dir = log_inside(self.paths);
         let read = || -> Result<Option<Replay>, BootError> {
-            if dir == self.paths.wal || !Wal::exists(self.disk, &dir)? {
+            if dir == self.paths.wal || !Wal::exists(self.disk, &dir).map_err(io("list log"))? {
                 return Ok(None);
             }
             let snapshot = newest_snapshot(self.disk, &dir, self.snaps)?;

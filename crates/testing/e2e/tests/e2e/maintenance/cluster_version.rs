@@ -97,7 +97,7 @@ fn upgrade_reports_a_v2_key_that_a_lagging_member_has_accepted_and_its_advice_wo
     eventually("all members to connect", TIMEOUT, || raise(dry).get("version").map(drop));
 
     // The member applies the new version only after its sync, and accepts v2 writes until then.
-    let slow = e2e::slow_syncs::SlowSyncs::begin(lagging.process_id(), 2_000);
+    let slow = e2e::slow_syncs::SlowSyncs::begin(lagging.id(), 2_000);
     assert_eq!(raise(real)["version"], "3.6.0");
     assert_eq!(v2("PUT", "value=1"), 201);
     drop(slow);
