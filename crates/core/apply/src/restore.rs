@@ -331,11 +331,13 @@ fn restore_cluster(
 
     // etcd 3.5.0 to 3.5.19 can leave wrong member rows, so the rows are trusted only if another
     // release wrote the database last. Up-to-date v2 rows prove that the last writer was etch. A
-    // row with the storage version proves that the last writer was etcd 3.6 or later.
+    // row with the storage version shows that the last writer was etcd 3.6 or later. The exception
+    // is a lower cluster version: `etcdutl migrate` then added the row to a database of etcd 3.5.
     let is_from_etch = trust.v2;
-    let is_from_3_6_or_later =
-        || source.get(Bucket::Meta, STORAGE_VERSION).map(|row| row.is_some());
-    let is_row_trusted = is_from_etch || is_from_3_6_or_later()?;
+    let is_below_3_6 =
+        members.version.is_some_and(|version| version < membership::ClusterVersion::V3_6);
+    let has_storage_version = || source.get(Bucket::Meta, STORAGE_VERSION).map(|row| row.is_some());
+    let is_row_trusted = is_from_etch || (!is_below_3_6 && has_storage_version()?);
 
     let downgrade = source.get(Bucket::Cluster, DOWNGRADE_KEY)?;
     let has_nothing_to_replay = base.index == trust.consistent.index;

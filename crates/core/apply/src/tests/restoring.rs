@@ -115,9 +115,15 @@ fn outdated_member_rows_are_rewritten_after_the_replay() {
     assert_eq!(restarted.durable, peer.durable);
     assert_eq!(restarted.machine.membership(), peer.machine.membership());
 
-    // If the database has a storage version, etcd 3.6 or later wrote the member rows. They are then
-    // correct whatever the log contains.
+    // `etcdutl migrate` adds a storage version, but does not correct the member rows.
     rows.put(Bucket::Meta, b"storageVersion", b"3.6.0");
+    rows.put(Bucket::Cluster, b"clusterVersion", b"3.5.0");
+    let restarted = restart(&rows, SnapshotBase::default(), &log);
+    assert_eq!(restarted.machine.membership().members, peer.machine.membership().members);
+
+    // Without such a cluster version, etcd 3.6 or later wrote the member rows. They are then
+    // correct whatever the log contains.
+    rows.0.remove(&(Bucket::Cluster, Bytes::from_static(b"clusterVersion")));
     let restarted = restart(&rows, SnapshotBase::default(), &log);
     assert_eq!(restarted.rows.row(Bucket::Members, b"3"), Some(&stale[..]));
     assert!(restarted.machine.membership().members[&NodeId(3)].is_learner);
