@@ -347,12 +347,14 @@ fn restore_cluster(
 
     // The log entries after the raft snapshot will be replayed. Each configuration change among
     // them must be validated against the members at its position in the log. So the replay gets its
-    // own copy of the membership, which starts with the members in the snapshot.
+    // own copy of the membership, which starts with the members in the snapshot. If the member rows
+    // are not trusted, this copy also corrects them, even if there is no entry to replay.
     let replay = match members_at(base, settings)? {
         Some(replay_members) => Replay {
             members: replay_members,
             distrusted_rows: (!is_row_trusted).then_some(member_rows),
         },
+        // The rows are the only record of the members, so they are used even if not trusted.
         None => {
             restored.notes.push(
                 "the raft snapshot has no v2 tree; using the members of the database".to_owned(),

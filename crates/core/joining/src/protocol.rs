@@ -214,7 +214,8 @@ impl Reservation {
 
 impl Running {
     /// Builds the state of a member from its membership and its last committed entry. The result
-    /// names no leader; the caller fills in what else it knows.
+    /// names no leader; the caller fills in what else it knows. `is_applied` is true, so the caller
+    /// must override that field if `membership` may lack changes up to `committed`.
     #[must_use]
     pub fn of(
         membership: &Membership,

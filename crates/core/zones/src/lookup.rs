@@ -72,7 +72,9 @@ impl<'a> Lookup<'a> {
             Kind::Soa | Kind::Any if is_apex => Some(vec![self.soa(zone)]),
             Kind::Cname => self.cname(name, zone),
             Kind::Ptr => self.pointers(name, zone),
-            // ANY gets the records of the first type that has any (RFC 8482).
+            // ANY gets one set of records (RFC 8482): the first set of the first of these types
+            // that has records. For an alias, that set is the CNAME. If there is no set,
+            // `Kind::Other` decides between an empty answer and NXDOMAIN.
             Kind::Any => [Kind::A, Kind::Aaaa, Kind::Txt, Kind::Ptr]
                 .into_iter()
                 .find_map(|kind| self.find(name, zone, kind, additionals)?.into_iter().next())

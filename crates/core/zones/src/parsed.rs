@@ -191,6 +191,7 @@ fn name_of_key(path: &[u8], zone_labels: usize, strip: i64) -> Option<Name> {
         return None;
     }
 
+    // A slash at the end of a key would yield an empty label, which a DNS name cannot have.
     let path = path.strip_suffix(b"/").unwrap_or(path).strip_prefix(b"/")?;
     let labels =
         path.rsplit(|byte| *byte == b'/').flat_map(|part| part.split(|byte| *byte == b'.'));

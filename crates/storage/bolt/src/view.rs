@@ -253,9 +253,12 @@ impl View {
         let mut buckets = Buckets::new();
         let mut error = None;
         let mut collect = |flags: u32, name: &[u8], value: &[u8]| {
+            // This tree normally holds only buckets. A row in it belongs to no bucket, and is no
+            // sign of corruption: `View::check` accepts it too.
             if flags & ITEM_BUCKET == 0 {
                 return ControlFlow::Continue(());
             }
+
             // The value is copied, because a shared slice would keep a whole page in memory.
             match BucketRoot::parse(&Bytes::copy_from_slice(value)) {
                 Ok(root) => {

@@ -67,7 +67,8 @@ impl<W: Copy + Ord> Intervals<W> {
         stab(&self.root, key, visit);
     }
 
-    /// Asserts the invariants of the module header.
+    /// Asserts the balance and the heights, that each node has watchers, each child's order
+    /// relative to its parent, and that no `reach` is too small.
     ///
     /// # Panics
     /// If an invariant does not hold.

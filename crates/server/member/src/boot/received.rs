@@ -47,8 +47,11 @@ pub(crate) fn replace_database(
 }
 
 /// Reads the passwords of the database at `path`, which has not been checked for corruption.
-/// Returns `None` if the file is corrupt. Any other failure is an error: the passwords are needed
-/// to keep refusing JWTs from before a password change (see [`replace_database`]).
+///
+/// Returns `None` if corruption makes the passwords unreadable. A corrupt old database must not
+/// block its own replacement, and a corrupt received database is reported by a later check. Any
+/// other failure is an error: the passwords are needed to keep refusing JWTs from before a password
+/// change (see [`replace_database`]).
 pub(super) fn read_passwords(
     view: &dyn View,
     path: &Path,
@@ -74,7 +77,7 @@ fn store_password_revisions(
 ) -> Result<(), EngineError> {
     let database = UncheckedEngine::open(options.disk.as_ref(), received, options.no_sync)?;
     let passwords = read_passwords(&*database.view(), received)?;
-    // `passwords` is `None` if the received file is corrupt. No rows are written then.
+    // `passwords` is `None` if corruption makes them unreadable. No rows are written then.
     let missing = passwords.map(|passwords| passwords.missing_rows(before));
     let mut rows = Rows::default();
     missing.into_iter().flatten().for_each(|row| rows.push(row));

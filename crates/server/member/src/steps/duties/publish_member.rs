@@ -51,7 +51,8 @@ impl PublishMember {
         matches!(self.stage, Stage::Done)
     }
 
-    /// Returns the time of the next attempt; `None` while waiting for a message.
+    /// Returns the time of the next attempt; `None` while waiting for a message, and after the
+    /// member has been published.
     pub(super) fn run(
         &mut self,
         shared: &DutiesHandles,
