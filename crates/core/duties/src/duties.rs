@@ -216,11 +216,19 @@ impl Duties {
     /// Whether the cluster and all members have reached a downgrade's target version. Go etcd of
     /// that version refuses to join until the downgrade is marked as finished.
     fn is_downgraded(&self, seen: &[Option<String>]) -> bool {
-        // The entry that ends a downgrade exists only since etcd 3.5.
-        let target = self.downgrade_target;
-        target >= Some(ClusterVersion::V3_5)
-            && self.versions.cluster == target
-            && seen.iter().all(|text| text.as_deref().and_then(parse_server_version) == target)
+        let Some(target) = self.downgrade_target else { return false };
+        let all_announce = |version| {
+            seen.iter().all(|text| text.as_deref().and_then(parse_server_version) == Some(version))
+        };
+
+        // Go's 3.4 cannot apply the entry that ends a downgrade. So a downgrade to 3.4 must end
+        // earlier, when all members run etch, which never announces less than 3.5.
+        let has_ended = if target < ClusterVersion::V3_5 {
+            self.versions.newest_go.is_none() && all_announce(ClusterVersion::V3_5)
+        } else {
+            all_announce(target)
+        };
+        has_ended && self.versions.cluster == Some(target)
     }
 
     fn propose(&self, proposal: Option<Proposal>) -> Vec<Action> {

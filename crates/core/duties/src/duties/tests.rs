@@ -104,6 +104,27 @@ fn a_downgrade_lowers_the_version_and_ends_when_all_members_have_it() {
 }
 
 #[test]
+fn a_downgrade_to_3_4_ends_only_while_all_members_run_etch() {
+    let target = ClusterVersion::V3_4;
+    for (other, go, ends) in [
+        (Some("3.5.33"), None, true),
+        (None, None, false),
+        (Some("3.5.1"), version("3.5.0"), false),
+        // The leader may see this version before it has recorded the member's new release.
+        (Some("3.4.23"), None, false),
+    ] {
+        let mut duties = leader(true);
+        let versions = Versions { cluster: Some(target), oldest_go: go, newest_go: go };
+        let _ = duties.step(Input::Versions(versions));
+        let _ = duties.step(Input::Downgrade(Some(target)));
+
+        let seen = vec![Some("3.5.33".to_owned()), other.map(str::to_owned)];
+        let actions = duties.step(Input::ClusterVersionsSeen(seen));
+        assert_eq!(!actions.is_empty(), ends, "{other:?}");
+    }
+}
+
+#[test]
 fn an_expired_v2_key_triggers_a_sync_immediately() {
     let clock =
         |now_ms, has_expired| Input::V2Clock { now_ms, unix_ns: 1, has_ttl: true, has_expired };
