@@ -6,11 +6,12 @@ mod gate;
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use apply::{Local, Machine};
+use apply::{Applied, Local, Machine, RequestKind};
 use backend::Sizes;
+use parking_lot::Mutex;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest};
-use types::NodeId;
+use types::{NodeId, RequestId};
 
 pub use gate::{Gate, Reservation, Turn};
 
@@ -22,6 +23,8 @@ pub struct Quota {
     limit_bytes: i64,
     used_bytes: AtomicU64,
     refused_bytes: AtomicI64,
+    /// The newest request that raises the alarm for a refused write, and the size of that write.
+    last_raise: Mutex<Option<(RequestId, i64)>>,
 }
 
 impl Quota {
@@ -35,6 +38,7 @@ impl Quota {
             limit_bytes,
             used_bytes: 0.into(),
             refused_bytes: 0.into(),
+            last_raise: Mutex::default(),
         }
     }
 
@@ -82,23 +86,34 @@ impl Quota {
         self.refused_bytes.fetch_max(1, Ordering::Relaxed);
     }
 
-    /// Forgets the refused write if an applied entry has disarmed this member's alarm.
+    /// Updates [`Quota::refused_bytes`] after an entry has been applied.
     ///
-    /// Call this while the replicated state is still locked. A write that then finds no alarm, and
-    /// raises a new alarm, thus records its size after this call.
+    /// Call this while the replicated state is still locked, so that whoever sees the alarm also
+    /// sees its cause.
     #[inline]
-    pub(crate) fn applied(&self, locals: &[Local]) {
-        if locals.contains(&Local::AlarmDisarmed(self.alarm())) {
+    pub(crate) fn applied(&self, applied: &Applied) {
+        if applied.local.contains(&Local::AlarmDisarmed(self.alarm())) {
             self.refused_bytes.store(0, Ordering::Relaxed);
+        }
+
+        // A request to disarm may have got into the log between the refusal of a write and the
+        // request that raises the alarm for that write. The size must then be recorded again.
+        if applied.kind == Some(RequestKind::Alarm)
+            && let Some((id, cost)) = *self.last_raise.lock()
+            && id == applied.request_id
+        {
+            self.refused_bytes.store(cost, Ordering::Relaxed);
         }
     }
 
-    /// Records that a write of `cost` bytes did not fit, and returns the request for the alarm.
-    pub fn alarm_for_write(&self, cost: i64) -> InternalRaftRequest {
+    /// Records that a write of `cost` bytes did not fit. Returns the request that raises the alarm,
+    /// which the caller must propose with the request ID `id`.
+    pub fn alarm_for_write(&self, id: RequestId, cost: i64) -> InternalRaftRequest {
         let size = self.used_bytes();
         let quota = self.limit_bytes;
         tracing::warn!(size, quota, "alarm raised: database space exceeded");
 
+        *self.last_raise.lock() = Some((id, cost));
         self.refused_bytes.store(cost, Ordering::Relaxed);
         self.alarm_request(AlarmAction::Activate)
     }

@@ -312,7 +312,7 @@ impl Apply {
 
                 shared.leasing.applied(&applied.local);
                 shared.logins.applied(machine, &applied.local);
-                shared.quota.applied(&applied.local);
+                shared.quota.applied(&applied);
                 shared.stats.applied(&applied, took);
                 let rows = OverlayHistory { overlay, view };
                 host.observe(Observed::Applied(entry, &applied, machine, &rows));

@@ -37,12 +37,19 @@ impl Handle {
             return Ok(reservation);
         }
         if !self.with_machine(|machine| self.inner().shared.quota.has_alarm(machine)).await {
-            // The write is refused in any case. If raising the alarm fails, the next refused write
-            // tries to raise it again.
-            let proposal = Box::pin(self.propose(self.inner().shared.quota.alarm_for_write(cost)));
-            drop(proposal.await);
+            Box::pin(self.raise_alarm(cost)).await;
         }
         Err(EtcdError::NoSpace)
+    }
+
+    async fn raise_alarm(&self, cost: i64) {
+        let shared = &self.inner().shared;
+        let id = self.next_id();
+        let request = shared.logins.encode_own(id, shared.quota.alarm_for_write(id, cost));
+
+        // The write is refused in any case. If raising the alarm fails, the next refused write
+        // tries to raise it again.
+        drop(self.propose_encoded(self.inner().own_client.clone(), id, request, 0).await);
     }
 
     async fn wait_for_space(&self, bytes: u64) -> Result<Reservation, EtcdError> {

@@ -203,7 +203,7 @@ impl Apply {
             self.alarm_proposed_at = Some(now);
             let id = shared.ids.next();
             let data =
-                shared.logins.encode_own(id, shared.quota.alarm_for_write(UNKNOWN_WRITE_BYTES));
+                shared.logins.encode_own(id, shared.quota.alarm_for_write(id, UNKNOWN_WRITE_BYTES));
             host.send(Input::Propose(vec![(id, data)]).into());
         }
     }

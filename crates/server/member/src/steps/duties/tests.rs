@@ -33,6 +33,13 @@ fn forty_entries_wake_the_background_tasks_at_most_five_times() {
     assert_eq!(lone.leases(), 40);
 }
 
+fn refuse_write(lone: &Lone) {
+    let shared = &lone.steps.shared;
+    let id = shared.next_id();
+    let request = shared.logins.encode_own(id, shared.quota.alarm_for_write(id, 100));
+    lone.host.send(consensus::Input::Propose(vec![(id, request)]).into());
+}
+
 fn has_alarm(lone: &Lone) -> bool {
     let shared = &lone.steps.shared;
     shared.quota.has_alarm(&shared.state.read().machine)
@@ -42,7 +49,7 @@ fn has_alarm(lone: &Lone) -> bool {
 fn an_operators_alarm_stays_even_if_the_quota_has_raised_an_earlier_alarm() {
     let mut lone = Lone::start();
     let quota = &lone.steps.shared.quota;
-    lone.propose(quota.alarm_for_write(100));
+    refuse_write(&lone);
     lone.propose(quota.alarm_request(AlarmAction::Deactivate));
     lone.propose(quota.alarm_request(AlarmAction::Activate));
 
@@ -53,13 +60,23 @@ fn an_operators_alarm_stays_even_if_the_quota_has_raised_an_earlier_alarm() {
 #[test]
 fn an_alarm_that_a_write_of_the_same_size_raises_again_is_disarmed_again() {
     let mut lone = Lone::start();
-    let shared = Arc::clone(&lone.steps.shared);
-    lone.propose(shared.quota.alarm_for_write(100));
+    refuse_write(&lone);
     lone.pass_until(has_alarm);
 
     // The second write is refused before the duty has seen the result of its proposal.
     lone.pass_until(|lone| !has_alarm(lone));
-    lone.propose(shared.quota.alarm_for_write(100));
+    refuse_write(&lone);
+    lone.pass_until(has_alarm);
+    lone.pass(Duration::from_secs(5));
+    assert!(!has_alarm(&lone));
+}
+
+#[test]
+fn an_alarm_is_disarmed_even_if_an_operators_disarm_has_overtaken_it() {
+    let mut lone = Lone::start();
+    lone.propose(lone.steps.shared.quota.alarm_request(AlarmAction::Deactivate));
+    refuse_write(&lone);
+
     lone.pass_until(has_alarm);
     lone.pass(Duration::from_secs(5));
     assert!(!has_alarm(&lone));
