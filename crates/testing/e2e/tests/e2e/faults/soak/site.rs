@@ -21,7 +21,9 @@ use crate::tls::tunnel::Tunnel;
 
 /// The history and the files reach their steady sizes within minutes.
 const SETTINGS: [(&str, &str); 11] = [
-    ("auto-compaction-retention", "1m"),
+    // The database's size swings with its history. With a minute of history, the swings alone can
+    // exceed the tolerance for growth.
+    ("auto-compaction-retention", "30s"),
     ("archive-retention", "5m"),
     ("auth-token-ttl", "60"),
     ("bcrypt-cost", "4"),
