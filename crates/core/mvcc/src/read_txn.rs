@@ -90,7 +90,7 @@ impl Store {
 
         // The store may change before the compares have selected a branch, but the whole
         // transaction must read one revision. So the cursors of both branches are created now,
-        // which validates and pins the revision that each cursor reads.
+        // which validates and sets the revision that each cursor reads.
         let success = self.plan(&request.success);
         let failure = self.plan(&request.failure);
         let planned = success.iter().chain(&failure).flatten();
