@@ -168,6 +168,35 @@ fn put_keys(client: &Client, keys: impl Iterator<Item = String>, bytes: usize) {
     client.put_all(keys.map(put).collect()).expect("a transaction");
 }
 
+/// A database can be far above its quota after a burst of writes, or after the quota was lowered.
+/// The unused space in the pages of its history alone can then exceed what the live keys leave free.
+#[test]
+fn deletes_make_room_in_a_database_that_is_far_above_its_quota() {
+    for value_bytes in [1_000, 5_000, 50_000] {
+        let mut cluster = start(&[Program::Ours], 0, 64 * MIB);
+        let client = cluster.connect(0).with_timeout(TIMEOUT);
+        let keys_per_batch = 100_000 / value_bytes;
+        for (prefix, batches) in [("live", 24), ("old", 300)] {
+            for batch in 0..batches {
+                let keys = (0..keys_per_batch).map(|it| format!("{prefix}/{batch}/{it}"));
+                put_keys(&client, keys, value_bytes);
+            }
+        }
+        cluster.member_mut(0).kill9();
+
+        let spec = cluster.specs()[0].clone().set("quota-backend-bytes", (6 * MIB).to_string());
+        let server = spec.start();
+        let client = server.connect().with_timeout(TIMEOUT);
+        server.wait_log("fill the quota, so", TIMEOUT);
+        assert!(put_sized(&client, "hot", 1).is_err());
+
+        client.ok("kv/deleterange", r#"{"key":`old/`,"range_end":`old0`}"#);
+        eventually(&format!("space with values of {value_bytes} bytes"), TIMEOUT, || {
+            put_sized(&client, "hot", 1).ok()
+        });
+    }
+}
+
 #[test]
 fn half_empty_pages_do_not_fill_the_quota() {
     let cluster = start(&[Program::Ours], 0, 4 * MIB);

@@ -21,6 +21,9 @@ const SAMPLES: u64 = 16_384;
 const BATCH_BYTES: u64 = 4 << 20;
 /// The size of a row's header in its page.
 const ROW_HEADER_BYTES: usize = 16;
+/// Rows are assumed to take at most this many times their size in pages. A larger difference comes
+/// from data that the survey does not read, such as leases, and no compaction frees that data.
+const PAGE_FACTOR_MAX: u64 = 2;
 
 /// One scan of the committed rows, which estimates how much space a compaction at each revision
 /// would free. It runs in batches, and holds no read view of the database between them.
@@ -40,7 +43,8 @@ pub(super) struct Survey {
 struct Sample {
     written_at: Revision,
     freed_at: Revision,
-    /// The size of the rows that this sample stands for.
+    /// The size of the rows that this sample stands for. When the pass ends, their share of the
+    /// unused space in pages is added.
     bytes: u64,
 }
 
@@ -62,8 +66,9 @@ impl Survey {
         Self { next: RevKey::default(), stride_bytes, read_bytes: 0, strides: 0, samples: vec![] }
     }
 
-    /// Reads the next batch, and returns whether the pass has ended.
-    pub(super) fn advance(&mut self, state: &State) -> Result<bool, HistoryError> {
+    /// Reads the next batch, and returns whether the pass has ended. `used_bytes` is the size of the
+    /// database's pages in use.
+    pub(super) fn advance(&mut self, state: &State, used_bytes: u64) -> Result<bool, HistoryError> {
         let end = self.read_bytes + BATCH_BYTES;
         let mut rows = Vec::new();
         let mut has_ended = true;
@@ -96,8 +101,25 @@ impl Survey {
 
         if has_ended {
             self.samples.sort_by_key(|sample| sample.freed_at);
+            self.add_unused_space(used_bytes);
         }
         Ok(has_ended)
+    }
+
+    /// Shares the unused space in pages among the rows, in proportion to their size.
+    ///
+    /// The quota counts whole pages, and rows rarely fill a page: values of 1 kB leave a quarter of
+    /// it unused. A compaction frees that space with the rows. If it counted as live data, a long
+    /// history alone could seem to fill the quota with live data, and would never be compacted.
+    fn add_unused_space(&mut self, used_bytes: u64) {
+        let row_bytes = self.read_bytes;
+        let page_bytes = used_bytes.clamp(row_bytes, row_bytes * PAGE_FACTOR_MAX);
+
+        // The product can exceed 64 bits. If there is a sample, `row_bytes` is not 0.
+        for sample in &mut self.samples {
+            let bytes = u128::from(sample.bytes) * u128::from(page_bytes) / u128::from(row_bytes);
+            sample.bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
+        }
     }
 
     /// Adds the next row's size to the bytes read. Returns how many bytes of the database the row
@@ -121,8 +143,11 @@ impl Survey {
         self.read_bytes
     }
 
-    pub(super) fn history_bytes(&self) -> u64 {
-        self.samples.iter().map(|sample| sample.bytes).sum()
+    /// Returns how much of a database of `size` bytes would remain if all the history that this
+    /// survey has found were compacted.
+    pub(super) fn live_bytes(&self, size: u64) -> u64 {
+        let history_bytes: u64 = self.samples.iter().map(|sample| sample.bytes).sum();
+        size.saturating_sub(history_bytes)
     }
 
     /// Returns the lowest revision at which a compaction would free at least `bytes`. If no
