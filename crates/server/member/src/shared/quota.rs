@@ -76,7 +76,7 @@ impl Quota {
 
     /// Returns the size of the write that raised this member's alarm, or 1 if that size is unknown.
     /// An alarm from before startup counts as raised by a write of unknown size. The result is 0 if
-    /// no write was refused since the alarm was last disarmed.
+    /// no write was refused since the alarm was last disarmed, or since a snapshot was installed.
     pub fn refused_bytes(&self) -> i64 {
         self.refused_bytes.load(Ordering::Relaxed)
     }
@@ -86,6 +86,15 @@ impl Quota {
         self.refused_bytes.fetch_max(1, Ordering::Relaxed);
     }
 
+    /// Forgets what has raised the alarm, so that only an operator disarms it.
+    ///
+    /// Call this when a snapshot replaces the state, while the state is locked. Within the entries
+    /// that the snapshot replaces, an operator may have disarmed the quota's alarm and raised their
+    /// own.
+    pub(crate) fn forget_cause(&self) {
+        self.refused_bytes.store(0, Ordering::Relaxed);
+    }
+
     /// Updates [`Quota::refused_bytes`] after an entry has been applied.
     ///
     /// Call this while the replicated state is still locked, so that whoever sees the alarm also
@@ -93,7 +102,7 @@ impl Quota {
     #[inline]
     pub(crate) fn applied(&self, applied: &Applied) {
         if applied.local.contains(&Local::AlarmDisarmed(self.alarm())) {
-            self.refused_bytes.store(0, Ordering::Relaxed);
+            self.forget_cause();
         }
 
         // A request to disarm may have got into the log between the refusal of a write and the

@@ -9,7 +9,8 @@
 //! - 1: the alarm counts as caused by the quota, but the size of the write is unknown, for example
 //!   because the alarm was raised before this member started.
 //!
-//! The value returns to 0 when the alarm is disarmed, whether by this module or by an operator.
+//! The value returns to 0 when the alarm is disarmed, whether by this module or by an operator. It
+//! also does when the member installs a snapshot, which does not say who has raised its alarms.
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 pub(crate) const KEY: &str = r#"{"key":`k`}"#;
-const FREQUENT_SNAPSHOTS: &[(&str, &str)] =
+pub(crate) const FREQUENT_SNAPSHOTS: &[(&str, &str)] =
     &[("snapshot-count", "5"), ("snapshot-catchup-entries", "1")];
 
 #[test]
@@ -195,7 +195,7 @@ pub(crate) fn crash(cluster: &mut Cluster, member: usize) -> Client {
 
 /// Repeats `write` until the member has saved a snapshot and dropped the log written before this
 /// call. That takes three snapshots, because the first may have begun earlier.
-fn await_snapshot(cluster: &Cluster, member: usize, write: impl Fn()) {
+pub(crate) fn await_snapshot(cluster: &Cluster, member: usize, write: impl Fn()) {
     let saved = || cluster.member(member).log().matches("saved snapshot to disk").count();
     let before = saved();
     eventually("a snapshot", TIMEOUT, || {
