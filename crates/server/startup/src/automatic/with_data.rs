@@ -10,7 +10,7 @@ use runtime::boot::Booted;
 use runtime::hello::{self, Responder};
 use runtime::{Handle, Node};
 use tokio::time::{Instant, sleep};
-use types::NodeId;
+use types::{LogIndex, NodeId};
 
 use super::{Automatic, PAUSE, restore, volume_error};
 use crate::error::StartError;
@@ -80,7 +80,12 @@ impl Automatic {
         ports: &[PeerPort],
     ) -> Result<Option<Ending>, StartError> {
         let (id, _) = self.volume.identify(rand::random()).map_err(volume_error)?;
-        let salvageable = self.blocking(restore::salvageable).await.unwrap_or_default();
+
+        // A member whose files cannot be salvaged still takes part, but offers no entries.
+        let salvageable = self.blocking(restore::salvageable).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "a recovery cannot use this member's data");
+            LogIndex::default()
+        });
         let last_id = self.volume.state().map_err(volume_error)?.last_id;
         let damaged = Damaged::new(self.resident(id)?, last_id, &error, salvageable);
         let damaged = Arc::new(Mutex::new(damaged));
