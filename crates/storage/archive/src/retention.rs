@@ -114,8 +114,8 @@ impl Retention {
     /// *base*). `now_ms` returns a monotonic time.
     ///
     /// # Errors
-    /// The store failed. If the only failure was in storing the tick, the expired objects were
-    /// still deleted. Calling this method again resumes the work.
+    /// The store failed. A failure to store the tick does not prevent the deletion of expired
+    /// objects, and is returned after it. Calling this method again resumes the work.
     pub fn expire(
         &mut self,
         store: &dyn Store,
