@@ -13,6 +13,7 @@
 //! Source:     docs/format/bolt.md 5 to 7.
 
 use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -172,6 +173,8 @@ pub struct Bolt {
     /// is invalid. The file is not truncated to fewer pages.
     pub(crate) older_high_water: PageId,
     pub(crate) space: Space,
+    /// The number of pages that each bucket uses, by the name of the bucket.
+    bucket_pages: BTreeMap<Bytes, u64>,
     /// First page and number of pages of the freelist in the file, if bbolt has stored one. The
     /// first commit frees these pages.
     stored_freelist: Option<(PageId, u64)>,
@@ -220,6 +223,7 @@ impl Bolt {
 
         let used = walk.seen;
         let tree_sum = walk.tree_sum;
+        let bucket_pages = walk.bucket_pages;
         let held = metas.older.map(|older| older_pages(store, &older, &used, *file_bytes));
         let space = free_space(store, &meta, &used, held.as_ref())?;
 
@@ -227,7 +231,7 @@ impl Bolt {
         // example after a commit by bbolt. A commit only adjusts the sum for the pages that it
         // changes, so it needs the sum that the walk has computed as a starting value.
         unchecked.metas.newest.tree_sum = Some(tree_sum);
-        Ok(Bolt::assemble(unchecked, space, stored_freelist))
+        Ok(Bolt { bucket_pages, ..Bolt::assemble(unchecked, space, stored_freelist) })
     }
 
     fn assemble(
@@ -256,6 +260,7 @@ impl Bolt {
             older_txid: metas.older.map_or(meta.txid, |older| older.txid),
             older_high_water: metas.older.map_or(0, |older| older.high_water.min(file_pages)),
             space,
+            bucket_pages: BTreeMap::new(),
             stored_freelist,
             file_bytes,
             no_sync,
@@ -347,6 +352,14 @@ impl Bolt {
         Sizes { total_bytes, in_use_bytes: total_bytes - free_bytes, free_bytes }
     }
 
+    /// Returns the size in bytes of the pages that a bucket uses after the newest commit. It is 0
+    /// for a missing bucket, and for a bucket so small that it has no page of its own. After
+    /// [`Unchecked::trust`], the pages from before the opening are not counted.
+    #[must_use]
+    pub fn bucket_bytes(&self, bucket: &[u8]) -> u64 {
+        self.store.offset(self.bucket_pages.get(bucket).copied().unwrap_or(0))
+    }
+
     pub(crate) fn require_usable(&self) -> Result<(), BoltError> {
         if self.failed { Err(BoltError::Failed) } else { Ok(()) }
     }
@@ -409,7 +422,9 @@ impl Bolt {
             }
             let old = old.map(|(_, value)| value);
 
+            let growth_before = tx.writes.growth;
             if let Some(value) = tx.update_bucket(old.as_ref(), root, ops)? {
+                tx.writes.bucket_growth.push((name.clone(), tx.writes.growth - growth_before));
                 root_ops.push((name.clone(), Some(value)));
             }
         }
@@ -430,6 +445,11 @@ impl Bolt {
     fn write_synced(&mut self, writes: PageWrites) -> Result<u32, BoltError> {
         assert!(!self.failed, "a commit follows a failed one");
         self.grow()?;
+
+        for (name, growth) in writes.bucket_growth {
+            let pages = self.bucket_pages.entry(name).or_default();
+            *pages = pages.saturating_add_signed(growth);
+        }
 
         // The disk may reorder writes. Without a sync before the meta page is written, a crash
         // could keep the meta page and lose the pages that it refers to.

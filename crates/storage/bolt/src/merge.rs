@@ -44,6 +44,10 @@ pub(crate) struct PageWrites {
     /// The checksums of the freed pages, combined by XOR. The commit removes them from the combined
     /// checksum of all pages in use, which the meta page stores as `tree_sum`.
     pub(crate) freed_sum: u32,
+    /// The number of pages that were allocated, minus the number of pages that were freed.
+    pub(crate) growth: i64,
+    /// The share of each changed bucket in `growth`, by the name of the bucket.
+    pub(crate) bucket_growth: Vec<(Bytes, i64)>,
 }
 
 /// Pages that a transaction writes at another position although their rows do not change.
@@ -459,9 +463,10 @@ impl Tx<'_> {
                 let (_, node) = &self.writes.pages[at];
                 let Body::Branch(children) = &node.body else { return Ok(id) };
                 let [only] = children.as_slice() else { return Ok(id) };
+                let child = only.page;
 
-                self.space.release_after(id, node.run_len(self.store.page_size), self.txid);
-                id = only.page;
+                self.release(id, node.run_len(self.store.page_size));
+                id = child;
                 self.writes.pages.remove(at);
                 continue;
             }
@@ -478,8 +483,9 @@ impl Tx<'_> {
 
     /// Allocates pages for a node, and queues the node to be written there.
     fn write(&mut self, node: Node) -> PageId {
-        let page_size = self.store.page_size;
-        let id = self.space.allocate(node.run_len(page_size), self.txid, self.pinned);
+        let count = node.run_len(self.store.page_size);
+        let id = self.space.allocate(count, self.txid, self.pinned);
+        self.writes.growth += count.cast_signed();
         self.writes.pages.push((id, node));
         id
     }
@@ -487,7 +493,12 @@ impl Tx<'_> {
     /// Frees a page in the file. The page is not reused as long as a meta page or view needs it.
     fn free(&mut self, page: &Page) {
         self.writes.freed_sum ^= checksum::stored(page.bytes());
-        self.space.release_after(page.header.id, page.run_len(), self.txid);
+        self.release(page.header.id, page.run_len());
+    }
+
+    fn release(&mut self, start: PageId, count: u64) {
+        self.space.release_after(start, count, self.txid);
+        self.writes.growth -= count.cast_signed();
     }
 }
 

@@ -181,6 +181,22 @@ impl Page {
         u64::from(self.header.overflow) + 1
     }
 
+    /// Returns the part of this leaf's size, in bytes, that falls to `element`, which must be in the
+    /// leaf. The elements share the header and the unused space in proportion to their sizes.
+    pub(crate) fn share_of(&self, element: &LeafElement<'_>) -> u64 {
+        let element_bytes = ELEMENT_BYTES + element.key.len() + element.value.len();
+
+        // Keys and values follow each other without gaps, so the last value ends the used space.
+        // If the last element is corrupt, reading it reports that. `max` keeps a share within the
+        // page even then.
+        let last = self.span(self.count().saturating_sub(1));
+        let end = last.map_or(self.bytes.len(), |(_, span)| span.value.end);
+        let used_bytes = end.saturating_sub(HEADER_BYTES).max(element_bytes);
+
+        let share = self.bytes.len() as u128 * element_bytes as u128 / used_bytes as u128;
+        u64::try_from(share).unwrap_or(u64::MAX)
+    }
+
     /// Returns the flags of an element, and the positions of its key and value in the page.
     fn span(&self, index: usize) -> Result<(u32, EntryOffsets), PageError> {
         let at = HEADER_BYTES + index * ELEMENT_BYTES;

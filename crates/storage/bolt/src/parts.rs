@@ -23,6 +23,8 @@ const SUBTREES_PER_PART: usize = 32;
 /// The subtrees that one call of [`View::scan_part`] has read and found valid. The check of the
 /// whole database skips them.
 pub(crate) struct CheckedPart {
+    /// The name of the bucket that contains the subtrees.
+    pub(crate) bucket: Bytes,
     pub(crate) roots: Vec<PageId>,
     pub(crate) pages: PageSet,
     /// The checksums of the pages, combined by XOR.
@@ -80,7 +82,8 @@ impl View {
         let roots = part.iter().map(|subtree| subtree.root).collect();
         let mut checked = self.checked_parts();
         checked.retain(|earlier| earlier.roots != roots);
-        checked.push(CheckedPart { roots, pages: walk.seen, tree_sum: walk.tree_sum });
+        let bucket = Bytes::copy_from_slice(bucket);
+        checked.push(CheckedPart { bucket, roots, pages: walk.seen, tree_sum: walk.tree_sum });
         Ok(())
     }
 

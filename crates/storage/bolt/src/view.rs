@@ -19,7 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::error::BoltError;
 use crate::lookup::Cursor;
 use crate::meta::{Meta, NO_FREELIST};
-use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, Page, PageId};
+use crate::page::{BucketRoot, DEPTH_MAX, ITEM_BUCKET, Kind, LeafElement, Page, PageId};
 use crate::parts::CheckedPart;
 use crate::prefetch::{self, Prefetcher};
 use crate::store::{FIRST_PAGE, Pin, ReadAhead, Store, find_in_leaf};
@@ -27,6 +27,8 @@ use crate::walk::Walk;
 
 /// A callback that gets the key and the value of a row, and decides whether to continue.
 type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
+/// Like [`Visit`], with the row's share of its page in bytes as the third argument.
+type VisitSized<'a> = dyn FnMut(&[u8], &[u8], u64) -> ControlFlow<()> + 'a;
 
 /// A read-only view of the database after one commit. Cloning a view is cheap, and a view may
 /// outlive the engine.
@@ -121,14 +123,46 @@ impl View {
     /// # Errors
     /// [`BoltError::Io`] or [`BoltError::Corrupt`] from reading pages.
     pub fn scan(&self, bucket: &[u8], from: &[u8], visit: &mut Visit<'_>) -> Result<(), BoltError> {
+        self.scan_rows(bucket, from, |_, row| visit(row.key, row.value))
+    }
+
+    /// Like [`View::scan`], but also tells `visit` how many bytes of the database each row takes.
+    /// The rows of a page share its unused space in proportion to their sizes. Branch pages are not
+    /// counted.
+    ///
+    /// # Errors
+    /// Like [`View::scan`].
+    pub fn scan_sized(
+        &self,
+        bucket: &[u8],
+        from: &[u8],
+        visit: &mut VisitSized<'_>,
+    ) -> Result<(), BoltError> {
+        self.scan_rows(bucket, from, |page, row| visit(row.key, row.value, page.share_of(row)))
+    }
+
+    fn scan_rows(
+        &self,
+        bucket: &[u8],
+        from: &[u8],
+        mut visit: impl FnMut(&Page, &LeafElement<'_>) -> ControlFlow<()>,
+    ) -> Result<(), BoltError> {
         let (_, meta) = self.parts();
+        let mut rows_only = |page: &Page, item: &LeafElement<'_>| {
+            if item.flags & ITEM_BUCKET == 0 {
+                visit(page, item)
+            } else {
+                ControlFlow::Continue(())
+            }
+        };
+
         let _stopped = match self.bucket(bucket)? {
             None => ControlFlow::Continue(()),
             Some(BucketRoot::Tree { root, .. }) => {
-                self.visit_tree(root, &mut self.visiting(from, &mut rows_only(visit)))?
+                self.visit_tree(root, &mut self.visiting(from, &mut rows_only))?
             }
             Some(BucketRoot::Inline { page, .. }) => {
-                self.visit_leaf(&page, meta.root, &mut self.visiting(from, &mut rows_only(visit)))?
+                self.visit_leaf(&page, meta.root, &mut self.visiting(from, &mut rows_only))?
             }
         };
         Ok(())
@@ -252,17 +286,17 @@ impl View {
         let (store, meta) = self.parts();
         let mut buckets = Buckets::new();
         let mut error = None;
-        let mut collect = |flags: u32, name: &[u8], value: &[u8]| {
+        let mut collect = |_: &Page, item: &LeafElement<'_>| {
             // This tree normally holds only buckets. A row in it belongs to no bucket, and is no
             // sign of corruption: `View::check` accepts it too.
-            if flags & ITEM_BUCKET == 0 {
+            if item.flags & ITEM_BUCKET == 0 {
                 return ControlFlow::Continue(());
             }
 
             // The value is copied, because a shared slice would keep a whole page in memory.
-            match BucketRoot::parse(&Bytes::copy_from_slice(value)) {
+            match BucketRoot::parse(&Bytes::copy_from_slice(item.value)) {
                 Ok(root) => {
-                    buckets.insert(Bytes::copy_from_slice(name), root);
+                    buckets.insert(Bytes::copy_from_slice(item.key), root);
                     ControlFlow::Continue(())
                 }
                 Err(found) => {
@@ -368,7 +402,7 @@ impl View {
         let corrupt = |error| self.pinned.store.corrupt_page(id, error);
         for index in page.lower_bound(visiting.from).map_err(corrupt)?..page.count() {
             let item = page.leaf(index).map_err(corrupt)?;
-            if (visiting.visit)(item.flags, item.key, item.value).is_break() {
+            if (visiting.visit)(page, &item).is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }
@@ -387,13 +421,5 @@ struct Visiting<'a, 'v> {
     prefetcher: Prefetcher,
 }
 
-/// A callback that gets the flags, the key and the value of a row or bucket.
-type VisitItem<'a> = dyn FnMut(u32, &[u8], &[u8]) -> ControlFlow<()> + 'a;
-
-fn rows_only<'a>(
-    visit: &'a mut Visit<'_>,
-) -> impl FnMut(u32, &[u8], &[u8]) -> ControlFlow<()> + 'a {
-    |flags, key, value| {
-        if flags & ITEM_BUCKET != 0 { ControlFlow::Continue(()) } else { visit(key, value) }
-    }
-}
+/// A callback that gets a leaf, and a row or bucket in that leaf.
+type VisitItem<'a> = dyn FnMut(&Page, &LeafElement<'_>) -> ControlFlow<()> + 'a;

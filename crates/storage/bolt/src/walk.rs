@@ -6,7 +6,7 @@
 //! Invariants: a page is added to the field `seen` at most once.
 //! Source:     docs/format/bolt.md 7; the rules are those of bbolt's own check.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -36,6 +36,13 @@ pub(crate) struct Walk<'a> {
     /// A callback that is called for each row, except for the rows of nested buckets.
     pub(crate) visit: Option<&'a mut VisitRow<'a>>,
     pub(crate) seen: PageSet,
+    /// Number of pages that the walk itself has visited, without those of adopted parts.
+    pages: u64,
+    /// Number of pages in each top-level bucket, by the name of the bucket. The pages of a nested
+    /// bucket count for the top-level bucket that contains it.
+    pub(crate) bucket_pages: BTreeMap<Bytes, u64>,
+    /// Whether the walk is inside a top-level bucket.
+    is_in_bucket: bool,
     /// Number of rows, not counting buckets.
     pub(crate) rows: u64,
     /// Number of buckets at all levels.
@@ -63,6 +70,9 @@ impl<'a> Walk<'a> {
             adopted: BTreeSet::new(),
             visit: None,
             seen: PageSet::new(limit),
+            pages: 0,
+            bucket_pages: BTreeMap::new(),
+            is_in_bucket: false,
             rows: 0,
             buckets: 0,
             lone_branches: 0,
@@ -78,6 +88,7 @@ impl<'a> Walk<'a> {
     pub(crate) fn adopt(&mut self, part: CheckedPart) {
         if self.seen.insert_all(&part.pages) {
             self.adopted.extend(part.roots);
+            *self.bucket_pages.entry(part.bucket).or_default() += part.pages.len();
             self.tree_sum ^= part.tree_sum;
         }
     }
@@ -144,6 +155,7 @@ impl<'a> Walk<'a> {
         }
 
         self.enter(id, page.run_len())?;
+        self.pages += page.run_len();
         self.prefetcher.after(self.store, id, page);
         self.tree_sum ^= checksum::stored(page.bytes());
         self.check_order(page, id, bounds)?;
@@ -244,7 +256,7 @@ impl<'a> Walk<'a> {
 
                     // The callback must not get the rows of a nested bucket.
                     let visit = self.visit.take();
-                    self.bucket(&value, id, depth + 1)?;
+                    self.count_bucket(item.key, |walk| walk.bucket(&value, id, depth + 1))?;
                     self.visit = visit;
                 }
                 other => {
@@ -253,6 +265,26 @@ impl<'a> Walk<'a> {
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Calls `walk_bucket`, and records how many pages it has visited if the bucket is top-level.
+    fn count_bucket(
+        &mut self,
+        name: &[u8],
+        walk_bucket: impl FnOnce(&mut Self) -> Result<(), BoltError>,
+    ) -> Result<(), BoltError> {
+        if self.is_in_bucket {
+            return walk_bucket(self);
+        }
+
+        let pages_before = self.pages;
+        self.is_in_bucket = true;
+        walk_bucket(self)?;
+        self.is_in_bucket = false;
+
+        let pages = self.bucket_pages.entry(Bytes::copy_from_slice(name)).or_default();
+        *pages += self.pages - pages_before;
         Ok(())
     }
 

@@ -39,9 +39,13 @@ fn run(seed: u64, shape: Shape, commits: usize) {
                 for (view, old) in pinned.drain(..) {
                     assert_same(&view, &old, &what);
                 }
+                let bucket_bytes =
+                    |bolt: &Bolt| Vec::from_iter(model.keys().map(|name| bolt.bucket_bytes(name)));
                 let before = bolt.sizes();
+                let buckets_before = bucket_bytes(&bolt);
                 drop(bolt);
                 bolt = open(&disk, shape);
+                assert_eq!(bucket_bytes(&bolt), buckets_before, "{what}: the sizes of buckets");
                 assert_eq!(bolt.sizes(), before, "{what}: free space is found again");
             }
             3 => {

@@ -176,12 +176,11 @@ impl QuotaCompaction {
         host: &dyn Host,
     ) -> Result<Option<Instant>, HistoryError> {
         // The survey reads one batch per run, so that the other duties stay on time.
-        let used_bytes = shared.quota.used_bytes();
-        if round.took.is_none() && round.survey.advance(&shared.state, used_bytes)? {
-            let sizes = (used_bytes, round.survey.row_bytes());
+        if round.took.is_none() && round.survey.advance(&shared.state)? {
+            let sizes = (shared.quota.used_bytes(), round.survey.row_bytes());
             self.packing.begin_if_sparse(sizes, reading.compacted, host);
             round.took = Some(shared.clock.now() - round.began);
-            self.live_bytes = round.survey.live_bytes(reading.size);
+            self.live_bytes = reading.size.saturating_sub(round.survey.history_bytes());
         }
 
         let now = shared.clock.now();
@@ -214,7 +213,8 @@ impl QuotaCompaction {
         // While the round waited for watchers, so much may have been written that the history found
         // by the survey no longer makes room. Only a new survey can tell whether the new rows are
         // live data, in which case the history must be kept.
-        if round.survey.live_bytes(reading.size) >= reading.space.quota_bytes {
+        let at_best = reading.size.saturating_sub(round.survey.history_bytes());
+        if at_best >= reading.space.quota_bytes {
             return Ok(Some(now));
         }
 

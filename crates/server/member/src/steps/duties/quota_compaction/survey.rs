@@ -21,25 +21,16 @@ const SAMPLES: u64 = 16_384;
 const BATCH_BYTES: u64 = 4 << 20;
 /// The size of a row's header in its page.
 const ROW_HEADER_BYTES: usize = 16;
-/// The space that a database needs however few rows it has: about four pages for its own structure,
-/// and a partly filled page for each bucket. No compaction frees this space.
-const FIXED_BYTES: u64 = (4 + Bucket::ALL.len() as u64) * 4096;
 
 /// One scan of the committed rows, which estimates how much space a compaction at each revision
 /// would free. It runs in batches, and holds no read view of the database between them.
 pub(super) struct Survey {
-    /// The buckets that are not read completely yet. The last one is being read.
-    buckets: Vec<Bucket>,
-    /// The key at which the next batch begins.
-    next: Vec<u8>,
-    /// The size of the rows that were read so far, in all buckets.
-    row_bytes: u64,
+    next: RevKey,
     /// The sampling interval. The rows are treated as one stream of bytes, cut into pieces
     /// (*strides*) of this length. One byte of each stride is picked, and the row that contains it
     /// is sampled and counted with the size of the whole stride.
     stride_bytes: u64,
-    /// The size of the rows of v3 keys that were read so far. Only these rows are sampled.
-    key_row_bytes: u64,
+    read_bytes: u64,
     strides: u64,
     /// The sampled rows that a compaction could delete. When the pass ends, they are sorted by
     /// `freed_at`.
@@ -49,8 +40,7 @@ pub(super) struct Survey {
 struct Sample {
     written_at: Revision,
     freed_at: Revision,
-    /// The size of the rows that this sample stands for. When the pass ends, their share of the
-    /// unused space in pages is added.
+    /// The size of the rows that this sample stands for.
     bytes: u64,
 }
 
@@ -69,62 +59,26 @@ impl Survey {
     /// Begins a pass through a database of up to `bytes`.
     pub(super) fn new(bytes: u64) -> Self {
         let stride_bytes = bytes / SAMPLES + 1;
-
-        // The stored v2 events do not count towards the quota.
-        let buckets = Bucket::ALL.into_iter().filter(|bucket| *bucket != Bucket::V2Events);
-        Self {
-            buckets: buckets.collect(),
-            next: Vec::new(),
-            row_bytes: 0,
-            stride_bytes,
-            key_row_bytes: 0,
-            strides: 0,
-            samples: Vec::new(),
-        }
+        Self { next: RevKey::default(), stride_bytes, read_bytes: 0, strides: 0, samples: vec![] }
     }
 
-    /// Reads the next batch, and returns whether the pass has ended. `used_bytes` is the size of the
-    /// database's pages in use.
-    pub(super) fn advance(&mut self, state: &State, used_bytes: u64) -> Result<bool, HistoryError> {
-        let end = self.row_bytes + BATCH_BYTES;
-        while let Some(&bucket) = self.buckets.last() {
-            if self.read(state, bucket, end)?.is_break() {
-                return Ok(false);
-            }
-            self.buckets.pop();
-        }
-
-        self.samples.sort_by_key(|sample| sample.freed_at);
-        self.add_unused_space(used_bytes);
-        Ok(true)
-    }
-
-    /// Reads the rest of `bucket`. Returns `Break` if the batch is full before that, because
-    /// `row_bytes` has reached `end`.
-    fn read(
-        &mut self,
-        state: &State,
-        bucket: Bucket,
-        end: u64,
-    ) -> Result<ControlFlow<()>, HistoryError> {
-        let from = std::mem::take(&mut self.next);
+    /// Reads the next batch, and returns whether the pass has ended.
+    pub(super) fn advance(&mut self, state: &State) -> Result<bool, HistoryError> {
+        let end = self.read_bytes + BATCH_BYTES;
         let mut rows = Vec::new();
-        let mut flow = ControlFlow::Continue(());
-        let scanned = state.view().scan(bucket, &from, &mut |key, value| {
-            if self.row_bytes >= end {
-                self.next = key.to_vec();
-                flow = ControlFlow::Break(());
-                return flow;
+        let mut has_ended = true;
+        let scanned = state.view().scan(Bucket::Key, &self.next.to_live(), &mut |key, value| {
+            // Only corruption can make a key or, below, a value unparsable, because loading a
+            // database fails on such rows. The row is left out of the samples.
+            let Some((revision, _)) = RevKey::parse(key) else { return ControlFlow::Continue(()) };
+            if self.read_bytes >= end {
+                self.next = revision;
+                has_ended = false;
+                return ControlFlow::Break(());
             }
 
-            let row_bytes = ROW_HEADER_BYTES + key.len() + value.len();
-            self.row_bytes += row_bytes as u64;
-            let bytes = if bucket == Bucket::Key { self.weigh(row_bytes) } else { 0 };
-
-            // Only corruption can make a key or a value unparsable, because loading a database
-            // fails on such rows. The row is left out of the samples.
+            let bytes = self.weigh(ROW_HEADER_BYTES + key.len() + value.len());
             if bytes > 0
-                && let Some((revision, _)) = RevKey::parse(key)
                 && let Ok(pair) = KvView::parse(value)
             {
                 rows.push((pair.key.to_vec(), revision, bytes));
@@ -139,52 +93,36 @@ impl Survey {
             let freed_at = state.read().machine.store().freed_at(&key, revision)?;
             Some(Sample { written_at: revision.main, freed_at, bytes })
         }));
-        Ok(flow)
-    }
 
-    /// Shares the unused space in pages among the rows, in proportion to their size.
-    ///
-    /// The quota counts whole pages, and rows rarely fill a page: values of 1 kB leave a quarter of
-    /// it unused. A compaction frees that space with the rows. If it counted as live data, a long
-    /// history alone could seem to fill the quota with live data, and would never be compacted.
-    fn add_unused_space(&mut self, used_bytes: u64) {
-        // `FIXED_BYTES` is a rough figure, so `max` makes sure that no sample shrinks.
-        let row_bytes = self.row_bytes;
-        let page_bytes = used_bytes.saturating_sub(FIXED_BYTES).max(row_bytes);
-
-        // The product can exceed 64 bits. If there is a sample, `row_bytes` is not 0.
-        for sample in &mut self.samples {
-            let bytes = u128::from(sample.bytes) * u128::from(page_bytes) / u128::from(row_bytes);
-            sample.bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
+        if has_ended {
+            self.samples.sort_by_key(|sample| sample.freed_at);
         }
+        Ok(has_ended)
     }
 
-    /// Adds the next row's size to `key_row_bytes`. Returns how many bytes of the database the row
+    /// Adds the next row's size to the bytes read. Returns how many bytes of the database the row
     /// represents as a sample, or 0 if the row is not sampled.
     fn weigh(&mut self, row_bytes: usize) -> u64 {
-        self.key_row_bytes += row_bytes as u64;
+        self.read_bytes += row_bytes as u64;
         let first = self.strides;
         let stride = self.stride_bytes;
 
         // The picked byte has a pseudo-random offset in its stride. With a fixed offset, a workload
         // that repeats at the length of a stride would always have the same kind of row sampled.
         let offset = |number: u64| (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % stride;
-        while self.strides * stride + offset(self.strides) < self.key_row_bytes {
+        while self.strides * stride + offset(self.strides) < self.read_bytes {
             self.strides += 1;
         }
         (self.strides - first) * stride
     }
 
-    /// Returns the size of all rows that count towards the quota, live or not.
+    /// Returns the size of all rows, live or not.
     pub(super) fn row_bytes(&self) -> u64 {
-        self.row_bytes
+        self.read_bytes
     }
 
-    /// Returns how much of a database of `size` bytes would remain if all the history that this
-    /// survey has found were compacted.
-    pub(super) fn live_bytes(&self, size: u64) -> u64 {
-        let history_bytes: u64 = self.samples.iter().map(|sample| sample.bytes).sum();
-        size.saturating_sub(history_bytes)
+    pub(super) fn history_bytes(&self) -> u64 {
+        self.samples.iter().map(|sample| sample.bytes).sum()
     }
 
     /// Returns the lowest revision at which a compaction would free at least `bytes`. If no
@@ -249,10 +187,7 @@ mod tests {
             let mut survey = Survey::new((stride as u64 - 1) * SAMPLES);
             let pairs = (0..SAMPLES).map(|_| [survey.weigh(stride / 2), survey.weigh(stride / 2)]);
             let first: u64 = pairs.map(|pair| pair[0]).sum();
-            assert!(
-                (490..510).contains(&(first * 1000 / survey.key_row_bytes)),
-                "{stride}: {first}"
-            );
+            assert!((490..510).contains(&(first * 1000 / survey.read_bytes)), "{stride}: {first}");
         }
     }
 }
