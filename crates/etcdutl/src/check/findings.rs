@@ -136,9 +136,10 @@ impl Findings {
             )),
             _ => {}
         }
-        if release == ClusterVersion::V3_5 && facts.downgrade_target == Some(ClusterVersion::V3_4) {
+        if release <= ClusterVersion::V3_5 && facts.downgrade_target == Some(ClusterVersion::V3_4) {
             self.obstacles.push(
-                "etcd 3.5 exits during a downgrade to 3.4; on etch, run: etcdctl downgrade cancel"
+                "etcd 3.5 exits during a downgrade to 3.4, and etcd 3.4 cannot end one; move all \
+                 members to etch, which ends it within seconds"
                     .to_owned(),
             );
         }
@@ -235,10 +236,15 @@ mod tests {
         let storage_version = Some(ClusterVersion::V3_7);
         let corrupt = AlarmMember { member_id: 0xa, alarm: AlarmType::Corrupt.into() };
         // A target is the minor version of Go etcd, or 0 for etch.
-        let cases: [(Facts, &[u16], &str); 13] = [
+        let cases: [(Facts, &[u16], &str); 14] = [
             (at(4), &[], ""),
             (at(3), &[0], "to etcd 3.4 first"),
             (at(6), &[4, 5], "etcdctl downgrade enable 3.5"),
+            (
+                Facts { downgrade_target: Some(ClusterVersion::V3_4), ..at(4) },
+                &[4, 5],
+                "members to etch",
+            ),
             (at(9), &[0, 4, 5, 6, 7], "cluster version"),
             (Facts { has_v2_data: Some(true), ..at(4) }, &[6, 7], "v2-to-v3"),
             (Facts { alarms: vec![corrupt], ..at(4) }, &[0, 4, 5, 6, 7], "a has the alarm CORRUPT"),

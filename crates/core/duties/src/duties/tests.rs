@@ -125,6 +125,18 @@ fn a_downgrade_to_3_4_ends_only_while_all_members_run_etch() {
 }
 
 #[test]
+fn a_downgrade_to_3_4_lowers_the_version_only_when_no_member_runs_go_3_5() {
+    for (oldest_go, lowers) in [(None, true), (version("3.5.0"), false), (version("3.6.0"), true)] {
+        let mut duties = leader(true);
+        let versions = Versions { cluster: version("3.5.0"), oldest_go, newest_go: oldest_go };
+        let _ = duties.step(Input::Versions(versions));
+
+        let actions = duties.step(Input::Downgrade(Some(ClusterVersion::V3_4)));
+        assert_eq!(!actions.is_empty(), lowers, "{oldest_go:?}");
+    }
+}
+
+#[test]
 fn an_expired_v2_key_triggers_a_sync_immediately() {
     let clock =
         |now_ms, has_expired| Input::V2Clock { now_ms, unix_ns: 1, has_ttl: true, has_expired };
