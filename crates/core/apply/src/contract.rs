@@ -271,8 +271,8 @@ pub enum Local {
     LogOutdated,
     /// The set of alarms changed.
     AlarmsChanged,
-    /// A request to disarm this alarm was applied, whether or not the alarm was active.
-    AlarmDisarmed(AlarmMember),
+    /// A request to raise or to disarm this alarm was applied, whether or not it changed anything.
+    AlarmRequested(AlarmMember),
     /// A user has logged in, and this member must accept the token.
     LoggedIn {
         /// Name of the user.

@@ -50,9 +50,9 @@ impl Machine {
         if !ops.is_empty() {
             applied.local.push(Local::AlarmsChanged);
         }
-        if alarm.action == i32::from(AlarmAction::Deactivate) {
-            let disarmed = AlarmMember { member_id: alarm.member_id, alarm: alarm.alarm };
-            applied.local.push(Local::AlarmDisarmed(disarmed));
+        if [AlarmAction::Activate, AlarmAction::Deactivate].map(i32::from).contains(&alarm.action) {
+            let requested = AlarmMember { member_id: alarm.member_id, alarm: alarm.alarm };
+            applied.local.push(Local::AlarmRequested(requested));
         }
 
         applied.ops.extend(ops);

@@ -168,7 +168,7 @@ fn nospace_and_corrupt_alarms_block_the_same_requests_as_in_etcd() {
             let mut peer = Peer::new();
             let _ = peer.request(&grant(4));
             let raised = peer.request(&raise(kind));
-            assert_eq!(raised.local, [Local::AlarmsChanged]);
+            assert!(matches!(raised.local[..], [Local::AlarmsChanged, Local::AlarmRequested(_)]));
             let refused = if kind == AlarmType::Corrupt { *by_corrupt } else { *by_no_space };
             let applied = peer.request(request);
             let expected = refused.then_some(error);

@@ -4,9 +4,10 @@
 
 mod gate;
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use apply::{Applied, Local, Machine, RequestKind};
+use apply::{Applied, Local, Machine};
 use backend::Sizes;
 use parking_lot::Mutex;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -14,6 +15,11 @@ use proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequ
 use types::{NodeId, RequestId};
 
 pub use gate::{Gate, Reservation, Turn};
+
+/// How many of its own requests to raise the alarm a member remembers until they are applied. A
+/// lost request is never applied, so the oldest request must give way. Only the newest request that
+/// is applied matters, so a forgotten request does no harm if a later one is applied too.
+const RAISES_MAX: usize = 1024;
 
 /// The quota of one member.
 pub struct Quota {
@@ -23,8 +29,9 @@ pub struct Quota {
     limit_bytes: i64,
     used_bytes: AtomicU64,
     refused_bytes: AtomicI64,
-    /// The newest request that raises the alarm for a refused write, and the size of that write.
-    last_raise: Mutex<Option<(RequestId, i64)>>,
+    /// The requests that raise the alarm for a refused write and are not applied yet, oldest first.
+    /// Each has the size of its write.
+    raises: Mutex<VecDeque<(RequestId, i64)>>,
 }
 
 impl Quota {
@@ -38,13 +45,13 @@ impl Quota {
             limit_bytes,
             used_bytes: 0.into(),
             refused_bytes: 0.into(),
-            last_raise: Mutex::default(),
+            raises: Mutex::default(),
         }
     }
 
-    /// Updates the size that counts towards the quota: the database's pages in use, minus the
-    /// stored v2 events, which have their own limits. Unlike in etcd, free pages do not count,
-    /// because many of them may come from deleted v2 events.
+    /// Updates the size that counts towards the quota: the database's pages in use, minus the pages
+    /// of the stored v2 events, which have their own limits. Unlike in etcd, free pages do not
+    /// count, because many of them may come from deleted v2 events.
     pub(crate) fn measure(&self, machine: &Machine, sizes: Sizes) {
         let bytes = sizes.in_use_bytes.saturating_sub(machine.v2_events().held_bytes());
         self.used_bytes.store(bytes, Ordering::Relaxed);
@@ -76,7 +83,7 @@ impl Quota {
 
     /// Returns the size of the write that raised this member's alarm, or 1 if that size is unknown.
     /// An alarm from before startup counts as raised by a write of unknown size. The result is 0 if
-    /// no write was refused since the alarm was last disarmed, or since a snapshot was installed.
+    /// there is no alarm, or if an operator may have raised the alarm.
     pub fn refused_bytes(&self) -> i64 {
         self.refused_bytes.load(Ordering::Relaxed)
     }
@@ -86,44 +93,50 @@ impl Quota {
         self.refused_bytes.fetch_max(1, Ordering::Relaxed);
     }
 
-    /// Forgets what has raised the alarm, so that only an operator disarms it.
+    /// Records that a snapshot has replaced the state. Call this while the state is locked.
     ///
-    /// Call this when a snapshot replaces the state, while the state is locked. Within the entries
-    /// that the snapshot replaces, an operator may have disarmed the quota's alarm and raised their
-    /// own.
-    pub(crate) fn forget_cause(&self) {
+    /// Within the entries that the snapshot replaces, an operator may have raised the alarm. So
+    /// [`Quota::refused_bytes`] becomes 0, and the member does not disarm the alarm by itself.
+    pub(crate) fn snapshot_installed(&self) {
         self.refused_bytes.store(0, Ordering::Relaxed);
     }
 
-    /// Updates [`Quota::refused_bytes`] after an entry has been applied.
+    /// Updates [`Quota::refused_bytes`] after an entry has been applied. The newest request about
+    /// this member's alarm decides, so an operator can take over an alarm by raising it again.
     ///
     /// Call this while the replicated state is still locked, so that whoever sees the alarm also
     /// sees its cause.
     #[inline]
     pub(crate) fn applied(&self, applied: &Applied) {
-        if applied.local.contains(&Local::AlarmDisarmed(self.alarm())) {
-            self.forget_cause();
-        }
-
-        // A request to disarm may have got into the log between the refusal of a write and the
-        // request that raises the alarm for that write. The size must then be recorded again.
-        if applied.kind == Some(RequestKind::Alarm)
-            && let Some((id, cost)) = *self.last_raise.lock()
-            && id == applied.request_id
-        {
-            self.refused_bytes.store(cost, Ordering::Relaxed);
+        if applied.local.contains(&Local::AlarmRequested(self.alarm())) {
+            self.record_cause(applied.request_id);
         }
     }
 
-    /// Records that a write of `cost` bytes did not fit. Returns the request that raises the alarm,
-    /// which the caller must propose with the request ID `id`.
-    pub fn alarm_for_write(&self, id: RequestId, cost: i64) -> InternalRaftRequest {
-        let size = self.used_bytes();
-        let quota = self.limit_bytes;
-        tracing::warn!(size, quota, "alarm raised: database space exceeded");
+    fn record_cause(&self, request_id: RequestId) {
+        // A request that is not in `raises` disarms the alarm, or comes from an operator.
+        let mut raises = self.raises.lock();
+        let position = raises.iter().position(|(id, _)| *id == request_id);
+        let cost =
+            position.and_then(|position| raises.remove(position)).map_or(0, |(_, cost)| cost);
 
-        *self.last_raise.lock() = Some((id, cost));
-        self.refused_bytes.store(cost, Ordering::Relaxed);
+        let previous_cost = self.refused_bytes.swap(cost, Ordering::Relaxed);
+        if cost > 0 && previous_cost == 0 {
+            let size = self.used_bytes();
+            let quota = self.limit_bytes;
+            tracing::warn!(size, quota, "alarm raised: database space exceeded");
+        }
+    }
+
+    /// Returns the request that raises the alarm because a write of `cost` bytes did not fit. The
+    /// caller must propose it with the request ID `id`.
+    pub fn alarm_for_write(&self, id: RequestId, cost: i64) -> InternalRaftRequest {
+        let mut raises = self.raises.lock();
+        if raises.len() == RAISES_MAX {
+            raises.pop_front();
+        }
+        raises.push_back((id, cost));
+
         self.alarm_request(AlarmAction::Activate)
     }
 

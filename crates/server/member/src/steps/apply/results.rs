@@ -165,7 +165,7 @@ impl Apply {
             Local::FirstEntryOfTerm => self.term_began(term),
             // The cause of the alarm, lease deadlines and auth tokens were already updated in
             // `normal_chunk`, while the replicated state was locked.
-            Local::AlarmDisarmed(_)
+            Local::AlarmRequested(_)
             | Local::LeaseGranted { .. }
             | Local::LeaseRevoked(_)
             | Local::LeaseCheckpointed { .. }

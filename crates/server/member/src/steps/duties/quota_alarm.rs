@@ -1,16 +1,14 @@
 //! Warns when the database approaches its quota, and disarms this member's NOSPACE alarm when there
 //! is space again. The alarm is raised elsewhere, when a write does not fit into the quota.
 //!
-//! Only an alarm that the quota has caused is disarmed, not an alarm that an operator has raised.
-//! [`Quota::refused_bytes`] tells the two apart. It holds the size of the write that raised the
-//! alarm, or one of two special values:
+//! An alarm that an operator has raised since this member started is not disarmed.
+//! [`Quota::refused_bytes`] tells such an alarm from the quota's. It holds the size of the write
+//! that raised the alarm, or one of two special values:
 //!
-//! - 0: no write was refused, so there is no alarm for this module to disarm.
+//! - 0: there is no alarm, or an operator may have raised it. That includes an alarm in a snapshot
+//!   from the leader, because a snapshot does not say who has raised its alarms.
 //! - 1: the alarm counts as caused by the quota, but the size of the write is unknown, for example
 //!   because the alarm was raised before this member started.
-//!
-//! The value returns to 0 when the alarm is disarmed, whether by this module or by an operator. It
-//! also does when the member installs a snapshot, which does not say who has raised its alarms.
 //!
 //! Source:     etcd's v3 API; docs/guides/maintenance.md.
 
@@ -38,15 +36,12 @@ pub(super) struct QuotaAlarm {
     timer: Option<Timer>,
     /// The pending proposal that disarms the alarm.
     disarming: Option<Pending>,
-    /// Whether the alarm was active when `disarming` was proposed. A write may have been refused
-    /// without an alarm, if the proposal that should raise the alarm was lost.
-    was_raised: bool,
 }
 
 impl QuotaAlarm {
     /// Logs a warning if the database is close to its quota, and proposes to disarm this member's
-    /// NOSPACE alarm if there is space again. Returns the time of the next check, or `None` if no
-    /// write was refused or automatic disarming is switched off.
+    /// NOSPACE alarm if there is space again. Returns the time of the next check, or `None` if the
+    /// quota has raised no alarm or automatic disarming is switched off.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let space = &shared.quota;
         let now = shared.clock.now();
@@ -65,15 +60,13 @@ impl QuotaAlarm {
         });
 
         // After a failure, the refused write stays recorded, so a later check proposes again.
-        if take_result(&mut self.disarming) == Some(Ok(())) && self.was_raised {
+        if take_result(&mut self.disarming) == Some(Ok(())) {
             tracing::info!(size, quota, "alarm disarmed: the database has space again");
         }
 
         warn_if_near(shared);
 
-        // `cost` is the size in bytes of the write that raised the alarm, 1 if that size is
-        // unknown, or 0 if no write was refused. In the last case, any alarm was raised by an
-        // operator, and must stay.
+        // With a `cost` of 0, there is no alarm, or an operator may have raised it, so it must stay.
         let cost = space.refused_bytes();
         if !shared.options.policies.clears_quota_alarm || cost <= 0 {
             timer.restart(now);
@@ -82,7 +75,6 @@ impl QuotaAlarm {
 
         if timer.fires(now) && self.disarming.is_none() && has_space(shared, cost) {
             let request = space.alarm_request(AlarmAction::Deactivate);
-            self.was_raised = space.has_alarm(&shared.state.read().machine);
             self.disarming = Some(proposer.propose(request));
         }
         Some(timer.ends())

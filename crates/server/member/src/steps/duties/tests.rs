@@ -81,3 +81,37 @@ fn an_alarm_is_disarmed_even_if_an_operators_disarm_has_overtaken_it() {
     lone.pass(Duration::from_secs(5));
     assert!(!has_alarm(&lone));
 }
+
+#[test]
+fn an_operators_alarm_stays_after_the_quotas_request_to_raise_the_alarm_was_lost() {
+    let mut lone = Lone::start();
+    let shared = &lone.steps.shared;
+    let _never_proposed = shared.quota.alarm_for_write(shared.next_id(), 100);
+    lone.propose(shared.quota.alarm_request(AlarmAction::Activate));
+
+    lone.pass(Duration::from_secs(5));
+    assert!(has_alarm(&lone));
+}
+
+#[test]
+fn an_alarm_stays_if_an_operator_raises_it_too() {
+    let mut lone = Lone::start();
+    refuse_write(&lone);
+    lone.propose(lone.steps.shared.quota.alarm_request(AlarmAction::Activate));
+
+    lone.pass(Duration::from_secs(5));
+    assert!(has_alarm(&lone));
+}
+
+#[test]
+fn an_alarm_that_several_refused_writes_raise_at_once_is_disarmed() {
+    let mut lone = Lone::start();
+    refuse_write(&lone);
+    refuse_write(&lone);
+    let shared = &lone.steps.shared;
+    let _never_proposed = shared.quota.alarm_for_write(shared.next_id(), 100);
+
+    lone.pass_until(has_alarm);
+    lone.pass(Duration::from_secs(5));
+    assert!(!has_alarm(&lone));
+}
