@@ -142,16 +142,6 @@ impl EventLog {
         self.marks.front().map_or(0, |mark| self.total - mark.total)
     }
 
-    /// Like [`EventLog::bytes`], plus the rows that are no longer part of the history but are not
-    /// deleted yet. Each of those rows is assumed to have the average size of a kept row.
-    #[must_use]
-    pub fn held_bytes(&self) -> u64 {
-        let expired_rows = (self.first - self.swept.min(self.first))
-            .saturating_add(self.leftover.end - self.leftover.start);
-        let kept_rows = (self.next - self.first).max(1);
-        self.bytes().saturating_add((self.bytes() / kept_rows).saturating_mul(expired_rows))
-    }
-
     /// Adds an event. Appends to `ops` the write of its row, and the deletions of a few rows that
     /// are no longer part of the history.
     pub fn push(&mut self, event: &Event, ops: &mut Vec<Op>) {

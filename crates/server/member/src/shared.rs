@@ -111,7 +111,7 @@ impl Shared {
         let logins = Logins::new(machine, options.policies.token_ttl, stopwatch());
         let watch = WatchHub::new(machine.store().current_revision(), tuning);
         let quota = Quota::new(local, options.quota_bytes);
-        quota.measure(machine, state.sizes());
+        quota.measure(state.sizes());
         let leasing = Leasing::new(raft.subscribe(), stopwatch());
         leasing.restored(&machine.leases());
         let releases = Releases::restore(state.view().as_ref(), machine.membership());

@@ -37,6 +37,8 @@ pub struct Sizes {
     pub total_bytes: u64,
     /// Size in bytes of the pages that the database uses.
     pub in_use_bytes: u64,
+    /// The part of `in_use_bytes` that holds the stored v2 events.
+    pub v2_event_bytes: u64,
 }
 
 /// The only writer of the database. Its methods may block, so in a running member only the flusher
@@ -83,6 +85,10 @@ pub trait Engine: Send {
 /// it returns `ControlFlow::Break`.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
+/// Like [`Visit`], with the number of bytes that the row takes in the database as the third
+/// argument.
+pub(crate) type VisitSized<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> ControlFlow<()>;
+
 /// A callback that gets the key and the value of each row in ascending order.
 pub(crate) type VisitAll<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
@@ -115,6 +121,23 @@ pub trait View: Send + Sync {
     /// # Errors
     /// Read errors.
     fn scan(&self, bucket: Bucket, from: &[u8], visit: Visit<'_>) -> Result<(), EngineError>;
+
+    /// Like [`View::scan`], but also tells `visit` how many bytes of the database each row takes,
+    /// including its share of unused space; see [`bolt::View::scan_sized`].
+    ///
+    /// # Errors
+    /// Read errors.
+    fn scan_sized(
+        &self,
+        bucket: Bucket,
+        from: &[u8],
+        visit: VisitSized<'_>,
+    ) -> Result<(), EngineError> {
+        // By default there are no pages, and so no unused space.
+        self.scan(bucket, from, &mut |key, value| {
+            visit(key, value, (key.len() + value.len()) as u64)
+        })
+    }
 
     /// Divides a bucket into `count` consecutive parts, and calls `visit` for the rows of part
     /// `index`; see [`bolt::View::scan_part`].
@@ -241,7 +264,11 @@ impl Engine for BoltEngine {
 
     fn sizes(&self) -> Sizes {
         let sizes = self.bolt.sizes();
-        Sizes { total_bytes: sizes.total_bytes, in_use_bytes: sizes.in_use_bytes }
+        Sizes {
+            total_bytes: sizes.total_bytes,
+            in_use_bytes: sizes.in_use_bytes,
+            v2_event_bytes: self.bolt.bucket_bytes(Bucket::V2Events.name()),
+        }
     }
 
     fn defragment(&mut self, at: &mut Defragmenter) -> Result<Progress, EngineError> {
@@ -267,6 +294,15 @@ impl View for BoltView {
 
     fn scan(&self, bucket: Bucket, from: &[u8], visit: Visit<'_>) -> Result<(), EngineError> {
         Ok(self.0.scan(bucket.name(), from, visit)?)
+    }
+
+    fn scan_sized(
+        &self,
+        bucket: Bucket,
+        from: &[u8],
+        visit: VisitSized<'_>,
+    ) -> Result<(), EngineError> {
+        Ok(self.0.scan_sized(bucket.name(), from, visit)?)
     }
 
     fn scan_part(

@@ -60,9 +60,17 @@ impl Engine for MemoryEngine {
     }
 
     fn sizes(&self) -> Sizes {
-        let rows = self.buckets.values().flat_map(|table| table.iter());
-        let bytes = rows.map(|(key, value)| key.len() + value.len()).sum::<usize>() as u64;
-        Sizes { total_bytes: bytes, in_use_bytes: bytes }
+        let bytes_of = |bucket: Bucket| -> u64 {
+            let rows = self.buckets.get(bucket.name()).into_iter().flat_map(|table| table.iter());
+            rows.map(|(key, value)| (key.len() + value.len()) as u64).sum()
+        };
+
+        let bytes = Bucket::ALL.into_iter().map(bytes_of).sum();
+        Sizes {
+            total_bytes: bytes,
+            in_use_bytes: bytes,
+            v2_event_bytes: bytes_of(Bucket::V2Events),
+        }
     }
 }
 

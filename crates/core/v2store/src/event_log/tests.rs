@@ -136,7 +136,6 @@ fn old_event_rows_are_deleted_after_a_large_index_gap() {
     let mut log = EventLog::new(LIMITS, 1_000_000, 1..300);
     let mut ops = Vec::new();
     log.push(&event, &mut ops);
-    assert!(log.held_bytes() <= 300 * log.bytes(), "{} held", log.held_bytes());
     assert_eq!(ops.len(), 1 + SWEEP_ROWS, "the old rows are deleted");
 }
 

@@ -52,8 +52,8 @@ impl Quota {
     /// Updates the size that counts towards the quota: the database's pages in use, minus the pages
     /// of the stored v2 events, which have their own limits. Unlike in etcd, free pages do not
     /// count, because many of them may come from deleted v2 events.
-    pub(crate) fn measure(&self, machine: &Machine, sizes: Sizes) {
-        let bytes = sizes.in_use_bytes.saturating_sub(machine.v2_events().held_bytes());
+    pub(crate) fn measure(&self, sizes: Sizes) {
+        let bytes = sizes.in_use_bytes.saturating_sub(sizes.v2_event_bytes);
         self.used_bytes.store(bytes, Ordering::Relaxed);
     }
 

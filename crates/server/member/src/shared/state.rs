@@ -81,6 +81,7 @@ pub struct State {
     origin: RwLock<Option<Origin>>,
     total_bytes: AtomicU64,
     in_use_bytes: AtomicU64,
+    v2_event_bytes: AtomicU64,
     /// The size of the rows that are applied but not committed to the database yet.
     waiting_bytes: AtomicU64,
     /// The highest [`Urgency`] requested since the `Flush` step last tried to start a commit.
@@ -108,6 +109,7 @@ impl State {
             origin: RwLock::new(origin),
             total_bytes: engine.sizes().total_bytes.into(),
             in_use_bytes: engine.sizes().in_use_bytes.into(),
+            v2_event_bytes: engine.sizes().v2_event_bytes.into(),
             waiting_bytes: AtomicU64::default(),
             urgency: AtomicU8::default(),
             applied: AtomicU64::default(),
@@ -217,7 +219,8 @@ impl State {
         let waiting = self.waiting_bytes.load(Ordering::Relaxed) / PAGE_BYTES * PAGE_BYTES;
         let in_use_bytes = self.in_use_bytes.load(Ordering::Relaxed) + waiting;
         let total_bytes = self.total_bytes.load(Ordering::Relaxed).max(in_use_bytes);
-        Sizes { total_bytes, in_use_bytes }
+        let v2_event_bytes = self.v2_event_bytes.load(Ordering::Relaxed);
+        Sizes { total_bytes, in_use_bytes, v2_event_bytes }
     }
 
     /// Returns the size of the rows that wait for a commit.
@@ -259,6 +262,7 @@ impl State {
     pub(crate) fn set_sizes(&self, sizes: Sizes) {
         self.total_bytes.store(sizes.total_bytes, Ordering::Relaxed);
         self.in_use_bytes.store(sizes.in_use_bytes, Ordering::Relaxed);
+        self.v2_event_bytes.store(sizes.v2_event_bytes, Ordering::Relaxed);
     }
 
     /// Records the size of the rows that the database lacks, and returns it.

@@ -309,7 +309,7 @@ fn measure(
     // A write that checks the quota adds the committed size and the uncommitted size. The
     // committed size is raised before `count_waiting` lowers the uncommitted size. In the other
     // order, the rows of this commit would briefly be missing from both.
-    shared.quota.measure(machine, sizes);
+    shared.quota.measure(sizes);
     shared.state.count_waiting(overlay);
     shared.changes.note();
     machine.set_storage_bytes(shared.quota.used_bytes());

@@ -112,7 +112,7 @@ pub(super) fn restore_rows(input: &[u8]) -> Option<()> {
     let mut rows = BASE.0.clone();
     rows.write(parts(input).filter_map(change).collect());
     let mut state = State::start(rows, BASE.1).ok()?;
-    let _ = (state.machine.v2_events().held_bytes(), state.machine.downgrade_target());
+    let _ = (state.machine.v2_events().bytes(), state.machine.downgrade_target());
     state.apply(&WORKLOAD).ok()?;
     state.machine.v2().check_invariants();
     Some(())

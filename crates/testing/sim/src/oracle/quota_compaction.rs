@@ -30,17 +30,19 @@ pub(crate) fn check(shared: &Shared, revision: i64) -> Verdict {
     Err(Violation::new("quota compaction", detail))
 }
 
-/// Returns the size of the committed rows that a compaction would delete, with their headers.
+/// Returns the size of the committed rows that a compaction would delete, with their shares of
+/// their pages.
 fn freed_bytes(shared: &Shared, at: i64) -> u64 {
     let (published, mut bytes) = (shared.state.blocking_read(), 0);
-    let scanned = shared.state.view().scan(Bucket::Key, &[], &mut |key, value| {
-        if let (Some((row, _)), Ok(pair)) = (RevKey::parse(key), KvView::parse(value))
-            && !published.machine.store().compaction_keeps(pair.key, row, Revision(at))
-        {
-            bytes += (16 + key.len() + value.len()) as u64;
-        }
-        ControlFlow::Continue(())
-    });
+    let scanned =
+        shared.state.view().scan_sized(Bucket::Key, &[], &mut |key, value, page_share| {
+            if let (Some((row, _)), Ok(pair)) = (RevKey::parse(key), KvView::parse(value))
+                && !published.machine.store().compaction_keeps(pair.key, row, Revision(at))
+            {
+                bytes += page_share;
+            }
+            ControlFlow::Continue(())
+        });
     scanned.expect("the member has just read these rows");
     bytes
 }

@@ -105,8 +105,7 @@ impl QuotaCompaction {
 
         if self.packing.poll_end() {
             // Packing, which rewrites half-empty pages, has just ended. Earlier surveys counted the
-            // unused space in those pages as data that cannot be freed, so their results are
-            // discarded.
+            // unused space around live rows as live data, so their results are discarded.
             self.live_bytes = 0;
             self.full_at = None;
             self.not_before = shared.clock.now();
@@ -180,7 +179,7 @@ impl QuotaCompaction {
             let sizes = (shared.quota.used_bytes(), round.survey.row_bytes());
             self.packing.begin_if_sparse(sizes, reading.compacted, host);
             round.took = Some(shared.clock.now() - round.began);
-            self.live_bytes = reading.size.saturating_sub(round.survey.history_bytes());
+            self.live_bytes = round.survey.live_bytes(reading.size);
         }
 
         let now = shared.clock.now();
@@ -190,7 +189,7 @@ impl QuotaCompaction {
         };
 
         // If `budget` is `None`, live data fills the quota, and no compaction can help. But the
-        // estimate of live data includes the unused space in half-empty pages. If those pages are
+        // estimate of live data includes the unused space around live rows. If half-empty pages are
         // being rewritten (*packing*), wait for the result before warning.
         let Some(budget) = self.budget(reading) else {
             if self.packing.is_running() {
@@ -213,8 +212,7 @@ impl QuotaCompaction {
         // While the round waited for watchers, so much may have been written that the history found
         // by the survey no longer makes room. Only a new survey can tell whether the new rows are
         // live data, in which case the history must be kept.
-        let at_best = reading.size.saturating_sub(round.survey.history_bytes());
-        if at_best >= reading.space.quota_bytes {
+        if round.survey.live_bytes(reading.size) >= reading.space.quota_bytes {
             return Ok(Some(now));
         }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use e2e::membership::move_leader;
 use e2e::v3::json::{Responses, number};
-use e2e::{Client, Cluster, Program, TIMEOUT, eventually, metrics};
+use e2e::{Client, Cluster, Etcd, Program, TIMEOUT, eventually, metrics};
 use proto::etcdserverpb::{PutRequest, WatchResponse};
 use serde_json::json;
 
@@ -168,33 +168,46 @@ fn put_keys(client: &Client, keys: impl Iterator<Item = String>, bytes: usize) {
     client.put_all(keys.map(put).collect()).expect("a transaction");
 }
 
-/// A database can be far above its quota after a burst of writes, or after the quota was lowered.
-/// The unused space in the pages of its history alone can then exceed what the live keys leave free.
-#[test]
-fn deletes_make_room_in_a_database_that_is_far_above_its_quota() {
-    for value_bytes in [1_000, 5_000, 50_000] {
-        let mut cluster = start(&[Program::Ours], 0, 64 * MIB);
-        let client = cluster.connect(0).with_timeout(TIMEOUT);
-        let keys_per_batch = 100_000 / value_bytes;
-        for (prefix, batches) in [("live", 24), ("old", 300)] {
-            for batch in 0..batches {
-                let keys = (0..keys_per_batch).map(|it| format!("{prefix}/{batch}/{it}"));
-                put_keys(&client, keys, value_bytes);
-            }
+/// Starts a member whose database is far above its quota of 6 MiB, as after a burst of writes or
+/// after the quota was lowered. `live` and `old` are the size of a value and the size of all values,
+/// for keys with these prefixes. The keys with the prefix `old` are deleted, but not compacted.
+fn start_far_above_quota(live: (usize, usize), old: (usize, usize)) -> (Cluster, Etcd) {
+    const BATCH_BYTES: usize = 100_000;
+
+    let mut cluster = start(&[Program::Ours], 0, 64 * MIB);
+    let client = cluster.connect(0).with_timeout(TIMEOUT);
+    for (prefix, (value_bytes, total_bytes)) in [("live", live), ("old", old)] {
+        for batch in 0..total_bytes / BATCH_BYTES {
+            let keys = (0..BATCH_BYTES / value_bytes).map(|it| format!("{prefix}/{batch}/{it}"));
+            put_keys(&client, keys, value_bytes);
         }
-        cluster.member_mut(0).kill9();
+    }
+    client.ok("kv/deleterange", r#"{"key":`old/`,"range_end":`old0`}"#);
+    client.put("after", "the tombstones");
+    client.ok("maintenance/defragment", "{}");
+    cluster.member_mut(0).kill9();
 
-        let spec = cluster.specs()[0].clone().set("quota-backend-bytes", (6 * MIB).to_string());
-        let server = spec.start();
+    let spec = cluster.specs()[0].clone().set("quota-backend-bytes", (6 * MIB).to_string());
+    (cluster, spec.start())
+}
+
+#[test]
+fn unused_space_in_the_pages_of_the_history_is_not_taken_for_live_data() {
+    for (live_value, old_value) in [(50_000, 50_000), (100_000, 1_000), (800, 5_000)] {
+        let (_cluster, server) =
+            start_far_above_quota((live_value, 4 * MIB), (old_value, 30 * MIB));
         let client = server.connect().with_timeout(TIMEOUT);
-        server.wait_log("fill the quota, so", TIMEOUT);
-        assert!(put_sized(&client, "hot", 1).is_err());
-
-        client.ok("kv/deleterange", r#"{"key":`old/`,"range_end":`old0`}"#);
-        eventually(&format!("space with values of {value_bytes} bytes"), TIMEOUT, || {
+        eventually(&format!("space after values of {old_value} bytes"), TIMEOUT, || {
             put_sized(&client, "hot", 1).ok()
         });
     }
+}
+
+#[test]
+fn the_history_is_kept_if_live_data_fills_the_quota_with_the_unused_space_in_its_pages() {
+    let (_cluster, server) = start_far_above_quota((1_000, 5 * MIB), (100_000, 45 * MIB));
+    server.wait_log("fill the quota, so", TIMEOUT);
+    read_at(&server.connect(), 1);
 }
 
 #[test]

@@ -17,8 +17,8 @@ const GAPS_ONE_IN: u64 = 8;
 
 #[derive(Default)]
 pub(super) struct Packing {
-    /// The compacted revision when the last packing began. Only a compaction leaves new gaps in
-    /// pages, so packing again is pointless until the compacted revision changes.
+    /// The compacted revision when the last packing began. Only a compaction leaves new gaps
+    /// between the rows of v3 keys, so there is no further packing until that revision changes.
     began_at: Option<Revision>,
     running: Option<oneshot::Receiver<Defragmented>>,
 }

@@ -24,13 +24,20 @@ const ROW_HEADER_BYTES: usize = 16;
 
 /// One scan of the committed rows, which estimates how much space a compaction at each revision
 /// would free. It runs in batches, and holds no read view of the database between them.
+///
+/// The quota counts whole pages, and rows rarely fill a page: values of 1 kB leave a quarter of it
+/// unused. So each row counts with its share of its page. Otherwise the unused space in the pages of
+/// a long history would seem to be live data, and that history might never be compacted.
 pub(super) struct Survey {
     next: RevKey,
     /// The sampling interval. The rows are treated as one stream of bytes, cut into pieces
     /// (*strides*) of this length. One byte of each stride is picked, and the row that contains it
     /// is sampled and counted with the size of the whole stride.
     stride_bytes: u64,
+    /// The size of the rows that were read so far, with their shares of unused space.
     read_bytes: u64,
+    /// Like `read_bytes`, but without unused space.
+    row_bytes: u64,
     strides: u64,
     /// The sampled rows that a compaction could delete. When the pass ends, they are sorted by
     /// `freed_at`.
@@ -59,7 +66,14 @@ impl Survey {
     /// Begins a pass through a database of up to `bytes`.
     pub(super) fn new(bytes: u64) -> Self {
         let stride_bytes = bytes / SAMPLES + 1;
-        Self { next: RevKey::default(), stride_bytes, read_bytes: 0, strides: 0, samples: vec![] }
+        Self {
+            next: RevKey::default(),
+            stride_bytes,
+            read_bytes: 0,
+            row_bytes: 0,
+            strides: 0,
+            samples: vec![],
+        }
     }
 
     /// Reads the next batch, and returns whether the pass has ended.
@@ -67,7 +81,8 @@ impl Survey {
         let end = self.read_bytes + BATCH_BYTES;
         let mut rows = Vec::new();
         let mut has_ended = true;
-        let scanned = state.view().scan(Bucket::Key, &self.next.to_live(), &mut |key, value| {
+        let from = self.next.to_live();
+        let scanned = state.view().scan_sized(Bucket::Key, &from, &mut |key, value, page_share| {
             // Only corruption can make a key or, below, a value unparsable, because loading a
             // database fails on such rows. The row is left out of the samples.
             let Some((revision, _)) = RevKey::parse(key) else { return ControlFlow::Continue(()) };
@@ -77,7 +92,8 @@ impl Survey {
                 return ControlFlow::Break(());
             }
 
-            let bytes = self.weigh(ROW_HEADER_BYTES + key.len() + value.len());
+            self.row_bytes += (ROW_HEADER_BYTES + key.len() + value.len()) as u64;
+            let bytes = self.weigh(page_share);
             if bytes > 0
                 && let Ok(pair) = KvView::parse(value)
             {
@@ -102,8 +118,8 @@ impl Survey {
 
     /// Adds the next row's size to the bytes read. Returns how many bytes of the database the row
     /// represents as a sample, or 0 if the row is not sampled.
-    fn weigh(&mut self, row_bytes: usize) -> u64 {
-        self.read_bytes += row_bytes as u64;
+    fn weigh(&mut self, page_share: u64) -> u64 {
+        self.read_bytes += page_share;
         let first = self.strides;
         let stride = self.stride_bytes;
 
@@ -116,13 +132,16 @@ impl Survey {
         (self.strides - first) * stride
     }
 
-    /// Returns the size of all rows, live or not.
+    /// Returns the size of all rows, live or not, without the unused space in their pages.
     pub(super) fn row_bytes(&self) -> u64 {
-        self.read_bytes
+        self.row_bytes
     }
 
-    pub(super) fn history_bytes(&self) -> u64 {
-        self.samples.iter().map(|sample| sample.bytes).sum()
+    /// Returns how much of a database of `size` bytes would remain if all the history that this
+    /// survey has found were compacted.
+    pub(super) fn live_bytes(&self, size: u64) -> u64 {
+        let history_bytes: u64 = self.samples.iter().map(|sample| sample.bytes).sum();
+        size.saturating_sub(history_bytes)
     }
 
     /// Returns the lowest revision at which a compaction would free at least `bytes`. If no
@@ -184,7 +203,7 @@ mod tests {
     #[test]
     fn sampling_is_unbiased_when_rows_repeat_at_the_sampling_interval() {
         for stride in [200, 256, 1000, 1024] {
-            let mut survey = Survey::new((stride as u64 - 1) * SAMPLES);
+            let mut survey = Survey::new((stride - 1) * SAMPLES);
             let pairs = (0..SAMPLES).map(|_| [survey.weigh(stride / 2), survey.weigh(stride / 2)]);
             let first: u64 = pairs.map(|pair| pair[0]).sum();
             assert!((490..510).contains(&(first * 1000 / survey.read_bytes)), "{stride}: {first}");

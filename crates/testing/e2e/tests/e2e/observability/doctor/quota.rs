@@ -24,3 +24,27 @@ fn the_v2_history_does_not_count_towards_the_quota() {
     let exported: u64 = metrics::value(address, "etcd_server_quota_used_bytes");
     assert!(shown.max(exported) < QUOTA_BYTES / 2, "{shown}, {exported}");
 }
+
+#[test]
+fn unused_space_in_the_pages_of_the_v2_history_does_not_count_either() {
+    let mut cluster = Cluster::with_options("doctor-quota", &[Program::Ours], &[]);
+    let address = cluster.member(0).client();
+
+    // Events with this value leave about a sixth of each page unused.
+    let form = format!("value={}", "v".repeat(640));
+    for _ in 0..1_000 {
+        v2::put(address, "k", &form);
+    }
+
+    // The size is first kept up to date by commits, and then found again by a start.
+    for _ in 0..2 {
+        let client = cluster.connect(0);
+        client.compact(client.put("commit", "now")).expect("a compaction");
+        client.ok("maintenance/defragment", "{}");
+        let used: u64 = metrics::value(address, "etcd_server_quota_used_bytes");
+        assert!(used < 64 << 10, "{used}");
+
+        cluster.member_mut(0).kill9();
+        cluster.member_mut(0).restart();
+    }
+}
