@@ -4,7 +4,7 @@
 
 mod gate;
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use apply::{Applied, Local, Machine};
@@ -17,9 +17,9 @@ use types::{NodeId, RequestId};
 pub use gate::{Gate, Reservation, Turn};
 
 /// How many of its own requests to raise the alarm a member remembers until they are applied. A
-/// lost request is never applied, so the oldest request must give way. Only the newest request that
-/// is applied matters, so a forgotten request does no harm if a later one is applied too.
-const RAISES_MAX: usize = 1024;
+/// lost request is never applied, so the oldest request must give way. A forgotten request counts as
+/// an operator's, so the limit is far above the number of writes that are refused at once.
+const RAISES_MAX: usize = 65_536;
 
 /// The quota of one member.
 pub struct Quota {
@@ -29,9 +29,9 @@ pub struct Quota {
     limit_bytes: i64,
     used_bytes: AtomicU64,
     refused_bytes: AtomicI64,
-    /// The requests that raise the alarm for a refused write and are not applied yet, oldest first.
-    /// Each has the size of its write.
-    raises: Mutex<VecDeque<(RequestId, i64)>>,
+    /// The requests that raise the alarm for a refused write and are not applied yet, each with the
+    /// size of its write.
+    raises: Mutex<BTreeMap<RequestId, i64>>,
 }
 
 impl Quota {
@@ -97,34 +97,42 @@ impl Quota {
     ///
     /// Within the entries that the snapshot replaces, an operator may have raised the alarm. So
     /// [`Quota::refused_bytes`] becomes 0, and the member does not disarm the alarm by itself.
-    pub(crate) fn snapshot_installed(&self) {
-        self.refused_bytes.store(0, Ordering::Relaxed);
+    pub(crate) fn snapshot_installed(&self, machine: &Machine) {
+        let previous_cost = self.refused_bytes.swap(0, Ordering::Relaxed);
+        if previous_cost > 0 && self.has_alarm(machine) {
+            tracing::warn!(
+                "this member's NOSPACE alarm no longer clears itself, because the snapshot does not \
+                 say who raised it; once there is space, run `etcdctl alarm disarm`"
+            );
+        }
     }
 
-    /// Updates [`Quota::refused_bytes`] after an entry has been applied. The newest request about
-    /// this member's alarm decides, so an operator can take over an alarm by raising it again.
+    /// Updates [`Quota::refused_bytes`] after an entry has been applied.
     ///
     /// Call this while the replicated state is still locked, so that whoever sees the alarm also
     /// sees its cause.
     #[inline]
     pub(crate) fn applied(&self, applied: &Applied) {
         if applied.local.contains(&Local::AlarmRequested(self.alarm())) {
-            self.record_cause(applied.request_id);
+            self.record_cause(applied);
         }
     }
 
-    fn record_cause(&self, request_id: RequestId) {
-        // A request that is not in `raises` disarms the alarm, or comes from an operator.
-        let mut raises = self.raises.lock();
-        let position = raises.iter().position(|(id, _)| *id == request_id);
-        let cost =
-            position.and_then(|position| raises.remove(position)).map_or(0, |(_, cost)| cost);
+    fn record_cause(&self, applied: &Applied) {
+        let own_cost = self.raises.lock().remove(&applied.request_id);
+        match own_cost {
+            Some(cost) if applied.local.contains(&Local::AlarmsChanged) => {
+                self.refused_bytes.store(cost, Ordering::Relaxed);
 
-        let previous_cost = self.refused_bytes.swap(cost, Ordering::Relaxed);
-        if cost > 0 && previous_cost == 0 {
-            let size = self.used_bytes();
-            let quota = self.limit_bytes;
-            tracing::warn!(size, quota, "alarm raised: database space exceeded");
+                let size = self.used_bytes();
+                let quota = self.limit_bytes;
+                tracing::warn!(size, quota, "alarm raised: database space exceeded");
+            }
+            // The alarm was active already, and keeps its cause, which may be an operator.
+            Some(_) => {}
+            // Either the request has disarmed the alarm, or an operator may have raised the alarm.
+            // A raise from before this member's start ends here too; see `adopt_alarm`.
+            None => self.refused_bytes.store(0, Ordering::Relaxed),
         }
     }
 
@@ -133,9 +141,9 @@ impl Quota {
     pub fn alarm_for_write(&self, id: RequestId, cost: i64) -> InternalRaftRequest {
         let mut raises = self.raises.lock();
         if raises.len() == RAISES_MAX {
-            raises.pop_front();
+            raises.pop_first();
         }
-        raises.push_back((id, cost));
+        raises.insert(id, cost);
 
         self.alarm_request(AlarmAction::Activate)
     }

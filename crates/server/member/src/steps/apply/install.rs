@@ -124,7 +124,7 @@ impl Apply {
             shared.summary.update(&new.machine);
             shared.leasing.restored(&new.machine.leases());
             shared.logins.reset(&new.machine);
-            shared.quota.snapshot_installed();
+            shared.quota.snapshot_installed(&new.machine);
             if let Some(changed_keys) = shared.changed_keys.get() {
                 changed_keys.everything_changed();
             }

@@ -40,8 +40,8 @@ pub(super) struct QuotaAlarm {
 
 impl QuotaAlarm {
     /// Logs a warning if the database is close to its quota, and proposes to disarm this member's
-    /// NOSPACE alarm if there is space again. Returns the time of the next check, or `None` if the
-    /// quota has raised no alarm or automatic disarming is switched off.
+    /// NOSPACE alarm if there is space again. Returns the time of the next check, or `None` if there
+    /// is no alarm that this member may disarm.
     pub(super) fn run(&mut self, shared: &DutiesHandles, proposer: &Proposer) -> Option<Instant> {
         let space = &shared.quota;
         let now = shared.clock.now();

@@ -115,3 +115,13 @@ fn an_alarm_that_several_refused_writes_raise_at_once_is_disarmed() {
     lone.pass(Duration::from_secs(5));
     assert!(!has_alarm(&lone));
 }
+
+#[test]
+fn a_refused_write_does_not_take_over_an_operators_alarm() {
+    let mut lone = Lone::start();
+    lone.propose(lone.steps.shared.quota.alarm_request(AlarmAction::Activate));
+    refuse_write(&lone);
+
+    lone.pass(Duration::from_secs(5));
+    assert!(has_alarm(&lone));
+}
