@@ -193,13 +193,14 @@ impl Duties {
     fn downgrade(&mut self, target: Option<ClusterVersion>) -> Vec<Action> {
         self.downgrade_target = target;
 
+        // Go's 3.5 accepts a request to downgrade to 3.4, but exits once the version is lowered. So
+        // that downgrade waits until it is cancelled, or until no member can be running Go's 3.5.
+        let may_run_go_3_5 =
+            self.versions.oldest_go == Some(ClusterVersion::V3_5) || self.versions.has_unknown;
+
         // A downgrade begins by lowering the cluster version to its target.
         match target {
-            // Go's 3.5 accepts a request to downgrade to 3.4, but exits once the version is lowered.
-            // So the downgrade waits until it is cancelled, or until no such member is left.
-            Some(ClusterVersion::V3_4) if self.versions.oldest_go == Some(ClusterVersion::V3_5) => {
-                Vec::new()
-            }
+            Some(ClusterVersion::V3_4) if may_run_go_3_5 => Vec::new(),
             Some(target) if Some(target) < self.versions.cluster => {
                 self.propose(Some(set_cluster_version(target, self.versions)))
             }

@@ -26,6 +26,9 @@ pub struct Versions {
     pub oldest_go: Option<ClusterVersion>,
     /// The highest version among the members that run Go etcd.
     pub newest_go: Option<ClusterVersion>,
+    /// Whether the release of some other member is unknown. Such a member counts for neither
+    /// `oldest_go` nor `newest_go`.
+    pub has_unknown: bool,
 }
 
 impl Versions {

@@ -67,8 +67,8 @@ fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Res
                 return Err(failed(error).with_hint(&explain_target(&session, &version).await));
             }
             Err(error) if error.to_string().contains(IN_PROGRESS) => {
-                let hint =
-                    "it ends a few seconds after every member runs etch or the older release";
+                let hint = "it ends a few seconds after every member runs etch or, for 3.5 and later, \
+                     the older release";
                 return Err(failed(error).with_hint(hint));
             }
             Err(error) => return Err(failed(error)),

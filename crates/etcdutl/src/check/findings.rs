@@ -139,7 +139,8 @@ impl Findings {
         if release <= ClusterVersion::V3_5 && facts.downgrade_target == Some(ClusterVersion::V3_4) {
             self.obstacles.push(
                 "etcd 3.5 exits during a downgrade to 3.4, and etcd 3.4 cannot end one; move all \
-                 members to etch, which ends it within seconds"
+                 members to etch, which ends it within seconds, or, unless a member runs etcd 3.4, \
+                 run on etch: etcdctl downgrade cancel"
                     .to_owned(),
             );
         }

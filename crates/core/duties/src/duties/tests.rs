@@ -114,7 +114,7 @@ fn a_downgrade_to_3_4_ends_only_while_all_members_run_etch() {
         (Some("3.4.23"), None, false),
     ] {
         let mut duties = leader(true);
-        let versions = Versions { cluster: Some(target), oldest_go: go, newest_go: go };
+        let versions = Versions { oldest_go: go, newest_go: go, ..at(Some(target)) };
         let _ = duties.step(Input::Versions(versions));
         let _ = duties.step(Input::Downgrade(Some(target)));
 
@@ -125,14 +125,20 @@ fn a_downgrade_to_3_4_ends_only_while_all_members_run_etch() {
 }
 
 #[test]
-fn a_downgrade_to_3_4_lowers_the_version_only_when_no_member_runs_go_3_5() {
-    for (oldest_go, lowers) in [(None, true), (version("3.5.0"), false), (version("3.6.0"), true)] {
+fn a_downgrade_to_3_4_lowers_the_version_only_when_no_member_may_run_go_3_5() {
+    for (oldest_go, has_unknown, lowers) in [
+        (None, false, true),
+        (None, true, false),
+        (version("3.5.0"), false, false),
+        (version("3.6.0"), false, true),
+    ] {
         let mut duties = leader(true);
-        let versions = Versions { cluster: version("3.5.0"), oldest_go, newest_go: oldest_go };
+        let versions =
+            Versions { cluster: version("3.5.0"), oldest_go, newest_go: oldest_go, has_unknown };
         let _ = duties.step(Input::Versions(versions));
 
         let actions = duties.step(Input::Downgrade(Some(ClusterVersion::V3_4)));
-        assert_eq!(!actions.is_empty(), lowers, "{oldest_go:?}");
+        assert_eq!(!actions.is_empty(), lowers, "{versions:?}");
     }
 }
 

@@ -18,6 +18,7 @@ fn versions([cluster, oldest_go, newest_go]: [u16; 3]) -> Versions {
         cluster: version(cluster),
         oldest_go: version(oldest_go),
         newest_go: version(newest_go),
+        has_unknown: false,
     }
 }
 

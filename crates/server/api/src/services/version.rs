@@ -56,10 +56,11 @@ pub(crate) async fn downgrade(
 async fn enable(call: &mut Call, target: ClusterVersion) -> Result<()> {
     // Go's 3.4 knows nothing of downgrades, so it would leave this one in progress for ever, and
     // Go's 3.5 refuses to start on such data. etch keeps whichever version is set, so the downgrade
-    // is recorded only if there is a Go member, which would otherwise raise the version again.
-    let has_go_member =
-        call.handle().peer_releases().iter().flatten().any(|it| it.go_minor().is_some());
-    if target == ClusterVersion::V3_4 && !has_go_member {
+    // is recorded only if some member may run Go's etcd, which would otherwise raise the version
+    // again, or exit.
+    let releases = call.handle().peer_releases();
+    let all_run_etch = releases.iter().all(|it| it.is_some_and(|it| it.go_minor().is_none()));
+    if target == ClusterVersion::V3_4 && all_run_etch {
         return set(call, target).await;
     }
 

@@ -115,13 +115,15 @@ impl Releases {
 
     /// Returns the cluster version, and the lowest and highest version among the members that are
     /// known to run Go etcd. These versions decide which kinds of log entries may be written.
-    pub fn versions(&self, membership: &Membership) -> Versions {
+    pub fn versions(&self, membership: &Membership, local: NodeId) -> Versions {
         let known = self.lock();
         let minors = membership.members.keys().filter_map(|id| known.peers.get(id)?.go_minor());
+        let is_unknown = |id: &NodeId| *id != local && !known.peers.contains_key(id);
         Versions {
             cluster: membership.version,
             oldest_go: minors.clone().min(),
             newest_go: minors.max(),
+            has_unknown: membership.members.keys().any(is_unknown),
         }
     }
 
@@ -203,7 +205,7 @@ mod tests {
         assert_eq!(releases.without_v2(&membership).map(|it| it.0.id), Some(NodeId(0xb)));
         membership.members.remove(&NodeId(0xb));
         membership.removed.insert(NodeId(0xb));
-        assert_eq!(releases.versions(&membership), Versions::default());
+        assert_eq!(releases.versions(&membership, NodeId(0xb)), Versions::default());
         assert_eq!(releases.take_change(&membership), only_etch);
         assert!(!releases.any_limited());
     }

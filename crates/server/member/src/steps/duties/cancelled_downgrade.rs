@@ -46,7 +46,7 @@ impl CancelledDowngrade {
         //
         // If the cluster version is not `ended`, there is nothing to restore: it was not lowered
         // yet, or was raised again.
-        let versions = shared.releases.versions(&shared.summary.membership());
+        let versions = shared.releases.versions(&shared.summary.membership(), shared.local);
         if versions.cluster == Some(ended) && versions.oldest_go > Some(ended) {
             let cluster_version_set =
                 Some(ClusterVersionSetRequest { ver: ended.next().to_string() });

@@ -96,7 +96,9 @@ impl ClusterDuties {
             inputs.push(Input::V2Synced { was_full });
         }
 
-        inputs.push(Input::Versions(shared.releases.versions(&shared.summary.membership())));
+        inputs.push(Input::Versions(
+            shared.releases.versions(&shared.summary.membership(), shared.local),
+        ));
         inputs.extend(self.take_versions(shared).map(Input::ClusterVersionsSeen));
 
         let is_tick = now >= self.tick_at;

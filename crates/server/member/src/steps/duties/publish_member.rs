@@ -104,7 +104,7 @@ impl PublishMember {
 
         let proposal = duties::publish_attributes(
             &member,
-            shared.releases.versions(&shared.summary.membership()),
+            shared.releases.versions(&shared.summary.membership(), shared.local),
         );
 
         // Only a v3 entry has a header, which names `root` like this member's other proposals.

@@ -282,7 +282,8 @@ impl Reading {
             (quota_bytes, 0)
         };
 
-        let has_go_member = shared.releases.versions(machine.membership()).oldest_go.is_some();
+        let has_go_member =
+            shared.releases.versions(machine.membership(), shared.local).oldest_go.is_some();
         Self {
             space: Space { quota_bytes, ceiling_bytes, has_go_member },
             size: quota.used_bytes() + quota.gate.wanted_bytes().max(refused_bytes.unsigned_abs()),
