@@ -328,14 +328,20 @@ pub(super) fn leaders_that_stall(examine: Examine<'_>) {
     let mut cluster = start(3, &[("heartbeat-interval", "50"), ("election-timeout", "500")]);
     for _ in 0..4 {
         let leader = cluster.wait_leader(TIMEOUT);
+        let paused = cluster.connect(leader).status()["header"]["member_id"].clone();
+        assert!(paused.is_string(), "{paused}");
         cluster.member_mut(leader).signal(Signal::SIGSTOP);
+
         let follower = cluster.connect((leader + 1) % 3);
-        let former = follower.status()["leader"].clone();
         eventually("another leader", TIMEOUT, || {
             let current = follower.status()["leader"].clone();
-            (current.is_string() && current != former).then_some(())
+            (current.is_string() && current != paused).then_some(())
         });
+
+        // A resumed member calls itself the leader until it hears of the new term. It has heard of
+        // that term once it serves a linearizable read.
         cluster.member_mut(leader).signal(Signal::SIGCONT);
+        cluster.wait_applied();
     }
     examine(Scene::at(&cluster.endpoints()));
 }
