@@ -96,8 +96,9 @@ service:
     clientPort: ""         # for the types NodePort and LoadBalancer. Default: any
   annotations: {}
 
+# Only members may reach the peer port. By default there is a policy if peers have no TLS.
 networkPolicy:
-  enabled: false           # only members may reach the peer port; the other two ports stay open
+  # enabled: true          # also with TLS, and closes all other ports but 2379 and 2381; false: no policy
   extraIngress: []         # further rules
 
 serviceAccount:
