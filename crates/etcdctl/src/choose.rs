@@ -174,8 +174,6 @@ fn choose(
         _ if variable == Some(Api::V2) => Choice::Is(Api::V2),
         // v3 accepts some of these names as abbreviations: `user grant` for `user grant-role`.
         (Err(_), _) if sole == Some(Api::V2) => Choice::Is(Api::V2),
-        // An unknown subcommand of a v3 group, for which the group prints its help.
-        (Err(stop), _) if stop.code() == 0 => Choice::Is(Api::V3),
         (Err(_), Ok(Request::Print(_))) => Choice::Is(Api::V2),
         _ if variable.is_some() => Choice::Is(Api::V3),
         (Ok(Request::Run(_, call)), Ok(Request::Run(_, old))) => choose_by_arguments(call, old),

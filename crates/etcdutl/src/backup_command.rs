@@ -22,6 +22,7 @@ pub(crate) const COMMAND: Command = Command::new(
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
+    offline::check_argument_count(call)?;
     require(call, &["backup-dir", "data-dir"])?;
     offline::back_up(call)
 }

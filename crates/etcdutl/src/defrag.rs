@@ -18,6 +18,7 @@ pub(crate) const COMMAND: Command = Command::new(
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
+    offline::check_argument_count(call)?;
     require(call, &["data-dir"])?;
     let data_dir = Path::new(call.flags.text("data-dir").unwrap_or_default());
     crate::lock::wait_until_free(call, &disk::Paths::new(data_dir, None).db())?;

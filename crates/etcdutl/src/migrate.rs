@@ -25,6 +25,7 @@ pub(crate) const COMMAND: Command = Command::new(
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
+    offline::check_argument_count(call)?;
     require(call, &["data-dir", "target-version"])?;
     let target = target(&call.flags.string("target-version"))?;
     let data_dir = Path::new(call.flags.text("data-dir").unwrap_or_default());

@@ -11,14 +11,12 @@ use super::json;
 /// The formats of `-o`.
 pub(crate) const FORMATS: &[&str] = &["simple", "extended", "json"];
 
-/// Formats a response. If the format does not exist, returns an error message for standard error;
-/// the command still succeeds, because the request was already executed.
-pub(crate) fn response(response: &Response, format: &str) -> Result<String, String> {
+/// Formats a response in one of the [`FORMATS`].
+pub(crate) fn response(response: &Response, format: &str) -> String {
     match format {
-        "simple" => Ok(simple(response)),
-        "extended" => Ok(extended(response)),
-        "json" => Ok(cli::escape_json(json::response(response)) + "\n"),
-        other => Err(format!("Unsupported output format: {other}")),
+        "extended" => extended(response),
+        "json" => cli::escape_json(json::response(response)) + "\n",
+        _ => simple(response),
     }
 }
 
@@ -94,13 +92,11 @@ mod tests {
             let prev_node = prev_node.clone();
             let action = action.to_owned();
             let found = Response { action, node, prev_node, index: 9 };
-            assert_eq!(response(&found, "simple").unwrap(), simple);
-            let extended = response(&found, "extended").unwrap();
+            assert_eq!(response(&found, "simple"), simple);
+            let extended = response(&found, "extended");
             let begin = "Key: /k\nCreated-Index: 3\nModified-Index: 4\nPrevNode.Value: old\n";
             assert_eq!(extended, format!("{begin}{extended_end}"));
         }
-        let complaint = response(&Response::default(), "yaml").unwrap_err();
-        assert_eq!(complaint, "Unsupported output format: yaml");
     }
 
     #[test]

@@ -5,7 +5,7 @@
 use std::io::Read as _;
 use std::os::unix::ffi::OsStrExt as _;
 
-use cli::{Command, Flag, Kind, Stop, note, print};
+use cli::{Command, Flag, Kind, Stop, print};
 use etch_client::v2::{Delete, Error, Get, PrevExist, Put, Response};
 
 use super::format;
@@ -276,12 +276,5 @@ fn show_unless_dir(call: &Call, response: Result<Response, Error>) -> Result<(),
 /// Prints a response in the requested format.
 pub(super) fn show(call: &Call, response: Result<Response, Error>) -> Result<(), Stop> {
     let response = response.map_err(|error| failed(SERVER, &error))?;
-    match format::response(&response, &call.format()) {
-        Ok(text) => print(&text),
-        Err(complaint) => {
-            note(&complaint);
-            cli::hint(&format!("--output must be one of: {}", format::FORMATS.join(", ")));
-            Ok(())
-        }
-    }
+    print(&format::response(&response, &call.format()))
 }

@@ -14,6 +14,7 @@ use cli::{Stop, ask_password, note};
 use etch_client::v2::{Client, Config, Credentials, Endpoint, Error, HttpProxy};
 use tls::ClientSettings;
 
+use super::format::FORMATS;
 use super::stop::{NO_CONNECTION, SERVER, argument, failed};
 
 /// The default client URLs of a member: the current one, and that of etcd 0.4.
@@ -45,37 +46,41 @@ pub(crate) fn run(
     call: &cli::Call,
     work: impl AsyncFnOnce(&Call) -> Result<(), Stop>,
 ) -> Result<(), Stop> {
-    if let Some(hint) = hint(call) {
-        note(&hint);
-    }
+    check_arguments(call)?;
     let call = Call { call: call.clone(), user: OnceCell::new() };
+
+    // Etcdctl 3.4 notices this only after the request, and then succeeds without any output.
+    let format = call.format();
+    if !FORMATS.contains(&format.as_str()) {
+        return Err(Stop::plain(format_args!("Unsupported output format: {format}")));
+    }
+
     crate::runtime::run(work(&call)).map_err(|stop| super::advice::explain(&call, stop))
 }
 
-/// Returns a hint if an argument probably does not mean what the user intended. Etcdctl 3.4 has no such hints.
-fn hint(call: &cli::Call) -> Option<String> {
-    let [command] = &call.path[..] else { return None };
-    let names: Vec<&str> = command.arguments.split_whitespace().collect();
-    if command.arguments.contains("...") {
-        return None;
-    }
-    let args: Vec<String> = (0..call.arguments.len()).map(|place| call.arg(place)).collect();
-    let end = call.separator.unwrap_or(args.len());
-    if let Some(flag) = args[..end].iter().find(|arg| is_global_flag(arg)) {
+/// Refuses arguments that the command would drop or mistake for a value, which etcdctl 3.4 accepts.
+fn check_arguments(call: &cli::Call) -> Result<(), Stop> {
+    // The commands of a group count their arguments themselves, with the messages of 3.4.
+    let [command] = &call.path[..] else { return Ok(()) };
+
+    // The flags after a command to run are its own.
+    let runs_command = command.arguments.contains("<command>");
+    let end = if runs_command { 0 } else { call.separator.unwrap_or(call.arguments.len()) };
+    if let Some(flag) = (0..end).find_map(|position| global_flag(&call.arg(position))) {
         let name = command.name;
-        return Some(format!(
-            "{flag} is an argument here; put it before the command: etcdctl {flag} ... {name}"
-        ));
+        return Err(argument(&format!(
+            "put --{flag} before the command: etcdctl --{flag} ... {name}; a value that looks like \
+             a flag needs `--` before it"
+        )));
     }
-    let ignored = args.get(names.len()..).filter(|ignored| !ignored.is_empty())?.join(" ");
-    let advice = if names.contains(&"[value]") { "; put the value in quotes" } else { "" };
-    Some(format!("ignored: {ignored}{advice}"))
+    call.check_argument_count().map_err(|text| argument(&text))
 }
 
-fn is_global_flag(arg: &str) -> bool {
-    let Some(name) = arg.strip_prefix("--") else { return false };
-    let name = name.split('=').next().unwrap_or_default();
-    super::PROGRAM.globals.iter().any(|flag| flag.names.contains(&name))
+/// Returns the name of the program's flag that an argument spells, if there is one.
+fn global_flag(arg: &str) -> Option<&'static str> {
+    let name = arg.strip_prefix("--")?.split('=').next()?;
+    let mut names = super::PROGRAM.globals.iter().flat_map(|flag| flag.names);
+    names.find(|known| **known == name).copied()
 }
 
 impl Call {
@@ -269,27 +274,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn extra_arguments_and_misplaced_flags_get_a_hint() {
+    fn extra_arguments_and_misplaced_flags_are_refused() {
         for (line, expected) in [
             ("set /msg hello", None),
-            ("set /msg hello k8s", Some("ignored: k8s; put the value in quotes")),
-            ("get /a /b", Some("ignored: /b")),
+            ("set /msg hello k8s", Some("`set` takes at most 2, but got 3")),
+            ("get /a /b", Some("`get` takes at most 1, but got 2")),
             ("set /k -1", None),
             ("set -- /k --endpoints", None),
             ("exec-watch /k -- sh -c ls", None),
             ("member add a b c", None),
-            ("ls / --endpoints http://a", {
-                Some(
-                    "--endpoints is an argument here; put it before the command: \
-                     etcdctl --endpoints ... ls",
-                )
-            }),
+            ("set /k --endpoints=http://a", Some("etcdctl --endpoints ... set")),
         ] {
             let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
             let Ok(Request::Run(_, call)) = super::super::PROGRAM.read(&args) else {
                 panic!("{line}");
             };
-            assert_eq!(hint(&call).as_deref(), expected, "{line}");
+            match (check_arguments(&call), expected) {
+                (Ok(()), None) => {}
+                (Err(stop), Some(text)) => assert!(stop.text().contains(text), "{stop:?}"),
+                (found, _) => panic!("{line}: {found:?}"),
+            }
         }
     }
 }

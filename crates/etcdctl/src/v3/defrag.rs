@@ -21,6 +21,7 @@ pub(crate) const COMMAND: Command = Command::new(
 
 fn run(call: &Call) -> Result<(), Stop> {
     if let Some(data_dir) = call.flags.text("data-dir") {
+        offline::check_argument_count(call)?;
         return offline::defragment(Path::new(data_dir));
     }
     session::run(call, async |session: Session| {

@@ -238,7 +238,6 @@ pub(super) fn request(call: &Call) -> Result<RangeRequest, Stop> {
         return fail("`--keys-only` and `--count-only` cannot be set at the same time, choose one");
     }
     let Range { key, end } = Range::of(call)?;
-    super::words::warn_of_extra(call, 2);
     let sort_order = match upper(flags.text("order")).as_str() {
         "" => SortOrder::None,
         "ASCEND" => SortOrder::Ascend,

@@ -63,7 +63,6 @@ pub(super) fn request(
         }
         _ => call.bytes(1).to_vec(),
     };
-    super::words::warn_of_extra(call, 2);
     let lease = super::lease::parse_id(&flags.string("lease")).map_err(|error| {
         Stop::error(BAD_ARGUMENTS, format!("bad lease ID ({error}), expecting ID in Hex"))
     })?;

@@ -159,7 +159,6 @@ fn range(call: &Call, place: usize) -> Result<(Vec<u8>, Vec<u8>), Stop> {
     if is_prefix && is_from {
         return fail("--from-key and --prefix flags are mutually exclusive");
     }
-    super::words::warn_of_extra(call, place + 2);
     let key = call.bytes(place).to_vec();
     if call.arguments.len() > place + 1 {
         return match (is_prefix, is_from) {

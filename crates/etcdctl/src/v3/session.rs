@@ -128,10 +128,9 @@ pub(crate) fn with_environment(call: &Call) -> Result<Call, Stop> {
             ),
         ));
     }
-    for variable in found.refused {
-        note(&format!(
-            "ignored environment variable {variable}: its flag does not take this value"
-        ));
+    if let Some(variable) = found.refused.first() {
+        let stop = Stop::error(FAILED, format!("invalid environment variable {variable}"));
+        return Err(stop.with_hint("give it a value that its flag takes, such as 5s or true"));
     }
     for variable in found.unknown {
         if !OTHER_VARIABLES.iter().any(|known| variable.starts_with(known)) {
@@ -165,6 +164,7 @@ pub(crate) async fn silent_client(call: &Call) -> Option<Client> {
 impl Session {
     /// Creates the client, without logging in.
     pub(super) async fn open(call: Call) -> Result<Self, Stop> {
+        offline::check_argument_count(&call)?;
         note_flags(&call);
         let format = Format::of(&call)?;
         let config = config(&call).await?;

@@ -4,7 +4,9 @@
 
 mod compare;
 
-use std::io::BufRead;
+use std::io::{BufRead, IsTerminal as _};
+use std::sync::mpsc;
+use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, print};
 use etch_client::etcdserverpb::request_op::Request;
@@ -22,6 +24,9 @@ const FLAGS: &[Flag] = &[
 /// a transaction does not have.
 const NOT_IN_TXN: [&str; 9] =
     ["from", "at", "search", "v2", "fail", "if-absent", "if-value", "if-revision", "ttl"];
+
+/// How long a pipe that stays open after the third list is watched for further lines.
+const REST_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) const COMMAND: Command = Command::new(
     "txn",
@@ -53,6 +58,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         prompt("failure requests (get, put, del):\n")?;
         let failure = read_list(&mut input, operation)?;
         drop(input);
+        refuse_further_lines()?;
+
         let request = TxnRequest { compare, success, failure };
         let response = session.client_without_timeout().txn(request).await.map_err(failed)?;
         session.show(&response)?;
@@ -83,6 +90,27 @@ fn read_list<T>(
     }
 }
 
+/// Refuses text after the third list. One empty line too many would push operations there.
+fn refuse_further_lines() -> Result<(), Stop> {
+    // What is typed next at a terminal is meant for the shell.
+    if std::io::stdin().is_terminal() {
+        return Ok(());
+    }
+
+    // Go's etcdctl stops reading here, so a program may leave its pipe open while it waits for the
+    // result. The read cannot be cancelled, and needs a thread of its own.
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || {
+        let mut lines = std::io::stdin().lock().split(b'\n').map_while(Result::ok);
+        let _ = sender.send(lines.any(|line| !line.trim_ascii().is_empty()));
+    });
+    if receiver.recv_timeout(REST_TIMEOUT) == Ok(true) {
+        let stop = Stop::error(BAD_INPUT, "the input goes on after the third list");
+        return Err(stop.with_hint("each empty line ends a list, and txn runs one transaction"));
+    }
+    Ok(())
+}
+
 /// Parses an operation, which is written like a command with its flags.
 fn operation(line: &str) -> Result<RequestOp, Stop> {
     let invalid = |what: &str| Stop::error(BAD_INPUT, format!("invalid txn {what}: {line}"));
@@ -91,7 +119,10 @@ fn operation(line: &str) -> Result<RequestOp, Stop> {
         return Err(invalid("compare request"));
     };
     let parse = |command: &'static Command| match command.parse(rest) {
-        Ok(call) if !NOT_IN_TXN.iter().any(|flag| call.flags.is_given(flag)) => Ok(call),
+        Ok(call) if !NOT_IN_TXN.iter().any(|flag| call.flags.is_given(flag)) => {
+            call.check_argument_count().map_err(|text| Stop::error(BAD_INPUT, text))?;
+            Ok(call)
+        }
         _ => Err(invalid("request")),
     };
     let request = match name.to_str() {

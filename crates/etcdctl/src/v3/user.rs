@@ -2,9 +2,7 @@
 //!
 //! Source:     Go's etcdctl.
 
-use std::io::BufRead as _;
-
-use cli::{Call, Command, Flag, Kind, Stop, ask_password, escape, hint, note, print};
+use cli::{Call, Command, Flag, Kind, Stop, ask_password, escape, print, read_password};
 use etch_client::authpb::UserAddOptions;
 use etch_client::etcdserverpb::{
     AuthRoleGetRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest,
@@ -177,22 +175,15 @@ fn revoke_role(call: &Call) -> Result<(), Stop> {
     })
 }
 
-/// Reads a new password. If `is_interactive`, the user is asked for it twice. Otherwise, the password is the first word
-/// on a line of standard input.
+/// Reads a new password. If `is_interactive`, the user is asked for it twice. Otherwise, it is a line
+/// of standard input.
 fn new_password(name: &str, is_interactive: bool) -> Result<String, Stop> {
     let fail = |text: String| Stop::error(BAD_ARGUMENTS, text);
     if !is_interactive {
-        let mut line = String::new();
         // If standard input is empty, the password is empty, and the server refuses it.
-        let _ = std::io::stdin().lock().read_line(&mut line);
-        let mut words = line.split_whitespace();
-        let password = words.next().unwrap_or_default();
-        if words.next().is_some() {
-            note("warning: the password ends at its first space, as with Go's etcdctl");
-            hint("to keep the spaces, omit --interactive=false and send the line twice");
-        }
-        return Ok(password.to_owned());
+        return read_password().map_err(|error| fail(format!("failed to read password: {error}")));
     }
+
     let ask = |prompt: String| {
         ask_password(&prompt).map_err(|error| fail(format!("failed to ask password: {error}")))
     };

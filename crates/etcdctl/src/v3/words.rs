@@ -1,30 +1,14 @@
-//! Splits a line of standard input into words, such as `get "a key" --prefix`, and warns of words
-//! that a command ignores.
+//! Splits a line of standard input into words, such as `get "a key" --prefix`.
 //!
 //! Source:     Go's etcdctl.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
-use cli::{Call, note};
 use gojson::unquote;
 
-/// Warns if a command has more than `used` arguments. Go's etcdctl ignores the others silently, so
-/// an unquoted value ends at its first space. They are not printed, because they may be secret.
-pub(super) fn warn_of_extra(call: &Call, used: usize) {
-    let extra = match call.arguments.len().saturating_sub(used) {
-        0 => return,
-        1 => "the last argument".to_owned(),
-        count => format!("the last {count} arguments"),
-    };
-    note(&format!(
-        "warning: `{}` ignores {extra}; put a key or value with spaces in quotes",
-        call.name()
-    ));
-}
-
 /// Splits a line at spaces. Text in double quotes may contain Go's escapes; text in single quotes is taken unchanged.
-/// Returns `None` if a quote is not closed or an escape is invalid.
+/// Returns `None` if a quote is not closed, if a word goes on after it, or if an escape is invalid.
 pub(super) fn split(line: &str) -> Option<Vec<OsString>> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
@@ -47,6 +31,10 @@ pub(super) fn split(line: &str) -> Option<Vec<OsString>> {
                 word.as_bytes().to_vec()
             }
         };
+        // Taken for two words, `del "a"b` would delete a range.
+        if rest.starts_with(|next: char| !next.is_whitespace()) {
+            return None;
+        }
         words.push(OsString::from_vec(word));
         rest = rest.trim_start();
     }
@@ -66,6 +54,7 @@ mod tests {
             ("", Some(&[])),
             ("put \"a", None),
             ("put 'a", None),
+            ("del \"a\"b", None),
         ] {
             let expected = expected.map(|words| words.iter().map(OsString::from).collect());
             assert_eq!(split(line), expected, "{line}");

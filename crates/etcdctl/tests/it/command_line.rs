@@ -73,12 +73,11 @@ fn the_etcdctl_api_variable_selects_v2_or_v3() {
     }
 }
 
-/// Unusual arguments still have their usual effect, but standard error has a hint.
 #[test]
 fn common_usage_errors_print_a_hint() {
     let args = ["--endpoints", NOBODY, "--no-sync", "set", "/msg", "hello", "k8s"];
     let errors = texts(&etcdctl("2", &args).output().unwrap()).1;
-    assert!(errors.starts_with("ignored: k8s; put the value in quotes\nError:  "), "{errors}");
+    assert!(errors.contains("put an argument with spaces in quotes"), "{errors}");
     let hint = "flag provided but not defined: -endpoints\nput it before the command: \
                 etcdctl --endpoints ... ls\n";
     for api in ["", "2", "3"] {

@@ -20,6 +20,7 @@ pub(super) const COMMAND: Command = Command::new(
 .with_details("The exit code is 1 if there is such data. Only Go's etcd needs this check: etch keeps v2 data.");
 
 fn run(call: &Call) -> Result<(), Stop> {
+    offline::check_argument_count(call)?;
     require(call, &["data-dir"])?;
     let path = |name| call.flags.text(name).map(Path::new);
     let found = datadir::inspect(path("data-dir").unwrap_or(Path::new("")), path("wal-dir"))

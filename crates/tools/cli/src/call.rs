@@ -55,6 +55,31 @@ impl Call {
         self.path.iter().map(|command| command.name).collect::<Vec<_>>().join(" ")
     }
 
+    /// Checks that the command has a use for each argument. Go's tools drop the others, so an
+    /// unquoted value would end at its first space.
+    ///
+    /// # Errors
+    /// The message, which leaves out the arguments, because they may be secret.
+    pub fn check_argument_count(&self) -> Result<(), String> {
+        let Some(most) = self.path.last().and_then(|command| command.arguments_max()) else {
+            return Ok(());
+        };
+
+        // An empty argument, as from an unset variable in quotes, has nothing that could be lost.
+        if self.arguments.iter().skip(most).all(|argument| argument.is_empty()) {
+            return Ok(());
+        }
+
+        let (name, count) = (self.name(), self.arguments.len());
+        Err(match most {
+            0 => format!("`{name}` takes no arguments, but got {count}"),
+            _ => format!(
+                "too many arguments: `{name}` takes at most {most}, but got {count}; put an \
+                 argument with spaces in quotes"
+            ),
+        })
+    }
+
     /// Returns a hint that shows the arguments of the command.
     #[must_use]
     pub fn usage(&self, program: &str) -> String {

@@ -13,7 +13,7 @@ use crate::parse;
 pub struct Leftovers {
     /// Variables that were ignored because their flag was given on the command line.
     pub shadowed: Vec<String>,
-    /// Variables whose values are not valid for their flag, as `NAME=value`. The flag keeps its default.
+    /// Variables whose values are not valid for their flag, as `NAME=value`.
     pub refused: Vec<String>,
     /// Variables for which there is no flag, as `NAME=value`, or `NAME=***` if the value may be a secret.
     pub unknown: Vec<String>,

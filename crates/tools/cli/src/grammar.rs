@@ -74,7 +74,8 @@ pub struct Command {
     pub section: &'static str,
     /// The help text of the command: one line.
     pub help: &'static str,
-    /// The arguments of the command as the help shows them, such as `<key> <value>`.
+    /// The arguments of the command as the help shows them, such as `<key> <value>`. They also
+    /// limit how many it takes, unless one is repeated with `...`.
     pub arguments: &'static str,
     /// More help text, if one line is not enough.
     pub details: &'static str,
@@ -125,6 +126,23 @@ impl Command {
             needs_full_name: false,
             action: Action::Group(members),
         }
+    }
+
+    /// How many arguments the command takes at most; `None` if there is no limit.
+    pub(crate) fn arguments_max(&self) -> Option<usize> {
+        if self.arguments.contains("...") {
+            return None;
+        }
+
+        // A name in angle brackets may have spaces, as in `<name or memberID>`.
+        let (mut count, mut is_in_name) = (0, false);
+        for word in self.arguments.split_whitespace() {
+            if !is_in_name {
+                count += 1;
+            }
+            is_in_name = (is_in_name || word.contains('<')) && !word.contains('>');
+        }
+        Some(count)
     }
 
     /// Returns the command with more help text.

@@ -41,7 +41,7 @@ pub use grammar::{Action, Command, Flag, Kind};
 pub use io_text::{io_text, start_text, status_text};
 pub use man::pages;
 pub use output::{hint, note, print, print_bytes};
-pub use password::{ask as ask_password, leave_signals};
+pub use password::{ask as ask_password, leave_signals, read as read_password};
 pub use program::{Program, Request, Style};
 pub use progress::{ElapsedTime, ProgressBar};
 pub use size::human_size;

@@ -22,7 +22,7 @@ const ENDS: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Sign
 /// Asks for a password. If standard input is not a terminal, its next line is the password.
 ///
 /// # Errors
-/// Fails if standard input or the terminal cannot be used.
+/// Fails as [`read`] does, or if the terminal cannot be used.
 pub fn ask(prompt: &str) -> io::Result<String> {
     // Echo must be turned off before the prompt appears, because a user may start typing at once.
     let hidden = Hidden::begin()?;
@@ -33,7 +33,25 @@ pub fn ask(prompt: &str) -> io::Result<String> {
     drop(hidden);
     // The terminal did not show the newline that the user typed.
     stdout.write_all(b"\n")?;
-    Ok(String::from_utf8_lossy(&line?).trim().to_owned())
+    of_line(line?)
+}
+
+/// Reads a password from the next line of standard input, without a prompt.
+///
+/// # Errors
+/// Fails if standard input cannot be read, or if the line is too long or not UTF-8.
+pub fn read() -> io::Result<String> {
+    of_line(read_line(|| Ok(()))?)
+}
+
+/// The password is the whole line, without the spaces around it.
+fn of_line(line: Vec<u8>) -> io::Result<String> {
+    if line.len() >= PASSWORD_MAX_BYTES {
+        return Err(io::Error::other("the password is too long"));
+    }
+    let line =
+        String::from_utf8(line).map_err(|_| io::Error::other("the password is not UTF-8"))?;
+    Ok(line.trim().to_owned())
 }
 
 /// Blocks, on the calling thread, the signals that end a program. Every thread must call this except the one that asks

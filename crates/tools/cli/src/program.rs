@@ -70,8 +70,7 @@ impl Program {
     /// Parses the arguments without running anything.
     ///
     /// # Errors
-    /// Fails if the command does not exist or its flags are wrong. The exit code is 0 for an
-    /// unknown command in a group of a program in the style [`Style::Posix`].
+    /// Fails if the command does not exist or its flags are wrong.
     pub fn read(&'static self, args: &[OsString]) -> Result<Request, Stop> {
         match self.style {
             Style::GoFlag => self.read_go_flag(args),
@@ -216,10 +215,11 @@ impl Program {
         }
         match path.last().map(|command| command.action) {
             Some(Action::Run(run)) => Ok(Request::Run(run, call)),
-            // Like Go's tools, prints the help and succeeds if a group has no such command.
+            Some(Action::Group(_)) if call.arg(0) == "help" => help(&path),
+            // Go's tools succeed here, so that `snapshot svae` would pass for a backup.
             Some(Action::Group(members)) if !call.arguments.is_empty() => {
                 let unknown = format!("`{}` has no command {:?}", call.name(), call.arg(0));
-                let stop = Stop::silent(0).with_help(help::of(self, &path)).with_hint(&unknown);
+                let stop = Stop::error(1, unknown).with_help(help::of(self, &path));
                 Err(stop.with_hints(suggest::command(members, &call.arguments)))
             }
             Some(Action::Group(_)) | None => help(&path),

@@ -39,3 +39,11 @@ const BAD_ARGUMENTS: i32 = 128;
 fn failed(error: impl Display) -> Stop {
     Stop::error(FAILED, error)
 }
+
+/// Refuses arguments for which the command has no use.
+///
+/// # Errors
+/// There are too many.
+pub fn check_argument_count(call: &cli::Call) -> Result<(), Stop> {
+    call.check_argument_count().map_err(|text| Stop::error(BAD_ARGUMENTS, text))
+}

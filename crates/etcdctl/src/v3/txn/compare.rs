@@ -1,6 +1,6 @@
 //! Parses a comparison, such as `mod("key") > "0"`.
 
-use cli::{Stop, note};
+use cli::Stop;
 use etch_client::etcdserverpb::Compare;
 use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use gojson::{quote, unquote};
@@ -14,7 +14,7 @@ pub(super) fn parse(line: &str) -> Result<Compare, Stop> {
         |more: String| Stop::error(BAD_INPUT, format!("malformed comparison: {line}{more}"));
     let (target, rest) = line.split_once('(').ok_or_else(|| malformed(String::new()))?;
     let parts = Parts::read(rest);
-    let Parts { key, operator, operand, ignored } = &parts;
+    let Parts { key, operator, operand, rest } = &parts;
     let Some(operand) = operand else {
         let (key, operator) = (quote(key.as_deref().unwrap_or_default()), operator.unwrap_or(""));
         return Err(malformed(format!("; got {target}({key}) {operator} \"\"")));
@@ -39,8 +39,9 @@ pub(super) fn parse(line: &str) -> Result<Compare, Stop> {
         "lease" => (CompareTarget::Lease, TargetUnion::Lease(number(16)?)),
         _ => return Err(malformed(format!(" (unknown target {target})"))),
     };
-    if !ignored.trim().is_empty() {
-        note("warning: a comparison ends with its quoted value; the rest of the line is ignored");
+    if !rest.trim().is_empty() {
+        let stop = Stop::error(BAD_INPUT, "malformed comparison: text follows its quoted value");
+        return Err(stop.with_hint("write one comparison per line; all of them must succeed"));
     }
     Ok(Compare {
         result: result.into(),
@@ -59,7 +60,7 @@ struct Parts<'a> {
     operator: Option<&'a str>,
     operand: Option<Vec<u8>>,
     /// The text after the operand.
-    ignored: &'a str,
+    rest: &'a str,
 }
 
 impl<'a> Parts<'a> {
@@ -73,7 +74,7 @@ impl<'a> Parts<'a> {
         parts.operator = Some(operator).filter(|operator| !operator.is_empty());
         if let Some((operand, rest)) = unquote(rest.trim_start()) {
             parts.operand = Some(operand);
-            parts.ignored = rest;
+            parts.rest = rest;
         }
         parts
     }
