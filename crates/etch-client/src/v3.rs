@@ -70,7 +70,7 @@ pub use search::{Search, SearchRequest, SearchResponse};
 pub use session::Session;
 pub use tonic::{Code, Status};
 pub use txn::{Operation, Txn};
-pub use watch::Watcher;
+pub use watch::{Listing, Watcher};
 
 /// Returns the `range_end` for all keys with this prefix: the prefix, with its last byte increased by one. Trailing
 /// 0xff bytes are removed first. If nothing is left, the result is `\0`, which means that the range has no end.

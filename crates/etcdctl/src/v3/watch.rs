@@ -82,25 +82,20 @@ async fn start(
     if !call.flags.is("initial") {
         return Ok(session.client.watch(request));
     }
-    let revision = initial::tell_current(session, &request, command).await?;
-    Ok(session.client.watch(request).after(revision))
+    let listing = initial::tell_current(session, &request, command).await?;
+    Ok(session.client.watch(request).after_listing(listing))
 }
 
 /// Prints changes until the server ends the watch.
 async fn follow(mut watcher: Watcher, session: &Session, command: &[OsString]) -> Result<(), Stop> {
     loop {
         let response = watcher.next().await.map_err(failed)?;
-        let is_last = is_last(&response, session.call.flags.is("initial"));
+        let is_last = response.canceled;
         tell(response, session.format, command).await?;
         if is_last {
             return Ok(());
         }
     }
-}
-
-/// A watch continues after a restore, unless it has promised to miss nothing.
-fn is_last(response: &WatchResponse, must_miss_nothing: bool) -> bool {
-    response.canceled && (must_miss_nothing || !response.is_history_changed())
 }
 
 /// Prints a response, and runs the command for each event in it.
@@ -109,7 +104,7 @@ async fn tell(response: WatchResponse, format: Format, command: &[OsString]) -> 
         return Ok(());
     }
     if response.is_history_changed() {
-        note("the cluster's history has changed, as after a restore; changes may have been missed");
+        note("the cluster's history has changed, as after a restore; read the keys again");
         return Ok(());
     }
     if response.canceled {

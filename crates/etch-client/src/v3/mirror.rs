@@ -213,7 +213,7 @@ impl Follower {
         let request =
             WatchCreateRequest { progress_notify: true, ..op::watch_prefix(&self.prefix, 0) };
         let newest = state.keys.values().max_by_key(|pair| pair.mod_revision);
-        Ok(self.client.watch(request).after_listing(state.revision, newest))
+        Ok(self.client.watch(request).after_newest(state.revision, newest))
     }
 
     /// The time after which reading all keys once more keeps to this average rate.

@@ -4,6 +4,7 @@
 //! Source:     etcd's v3 API.
 
 mod continuity;
+mod listing;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,7 @@ use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
 use crate::debug::debug_only;
 use continuity::{Check, Seen};
+pub use listing::Listing;
 
 /// Backoff before the members are tried again after all of them have failed.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -51,7 +53,7 @@ enum Checked {
 /// After each reconnect, and every 10 s plus 0.1 s per open stream, it checks that the cluster still
 /// has its ID, has reached the revisions seen so far, and contains the last events.
 /// If not, it returns a response for which [`WatchResponse::is_history_changed`] holds. A history
-/// that differs only elsewhere goes unnoticed.
+/// that differs only elsewhere goes unnoticed, unless the watch [follows a listing](Self::after_listing).
 pub struct Watcher {
     client: Client,
     /// The request with which the watch continues on another member.
@@ -67,6 +69,8 @@ pub struct Watcher {
     /// The longest silence since the last check, and what was seen before it. If the cluster was
     /// replaced during it, later events already belong to the new history.
     silence: Option<(Duration, Seen)>,
+    /// The listing that the watch follows, and the earliest time for reading it again.
+    listing: Option<(Listing, Instant)>,
     received_at: Instant,
     check_at: Instant,
     checking: Option<Task<Result<Option<i64>, Error>>>,
@@ -97,6 +101,7 @@ impl Client {
             outage: Outage::default(),
             seen: Seen::default(),
             silence: None,
+            listing: None,
             received_at: Instant::now(),
             check_at: Instant::now(),
             checking: None,
@@ -114,8 +119,19 @@ impl Watcher {
         self
     }
 
+    /// Like [`Self::after`], for a caller that has read all pairs of the watched range. The history
+    /// also counts as changed if the cluster has other pairs at that revision. The watcher's checks
+    /// read them again for this, at no more than 32 KiB a second on average.
+    #[must_use]
+    pub fn after_listing(self, listing: Listing) -> Self {
+        let mut watcher = self.after_newest(listing.revision, listing.newest.as_ref());
+        let compare_at = Instant::now() + listing.compare_interval();
+        watcher.listing = Some((listing, compare_at));
+        watcher
+    }
+
     /// Like [`Self::after`], with the newest pair of that read as further evidence.
-    pub(super) fn after_listing(mut self, revision: i64, newest: Option<&KeyValue>) -> Self {
+    pub(super) fn after_newest(mut self, revision: i64, newest: Option<&KeyValue>) -> Self {
         newest.into_iter().for_each(|pair| self.seen.record_put(pair));
         self.after(revision)
     }
@@ -262,6 +278,11 @@ impl Watcher {
                 }
                 self.check_at = Instant::now() + CHECK_INTERVAL;
                 self.checking = None;
+
+                // A listing is compared beside the new stream, because that can take long.
+                if self.listing.is_some() && self.seen.has_response() {
+                    self.start_check();
+                }
             } else {
                 self.start_opening(None);
             }
@@ -281,7 +302,22 @@ impl Watcher {
     fn start_check(&mut self) {
         let check = self.check();
         self.silence = None;
-        self.checking = Some(Task::spawn(async move { check.run().await }));
+
+        let listing = self.take_due_listing();
+        self.checking = Some(Task::spawn(async move {
+            match (check.run().await?, listing) {
+                (None, Some(listing)) => listing.compare(&check.client, &check.request).await,
+                (outcome, _) => Ok(outcome),
+            }
+        }));
+    }
+
+    /// Returns the listing if it is time to compare it, and schedules the next comparison.
+    fn take_due_listing(&mut self) -> Option<Listing> {
+        let now = Instant::now();
+        let (listing, compare_at) = self.listing.as_mut().filter(|(_, time)| *time <= now)?;
+        *compare_at = now + listing.compare_interval();
+        Some(listing.clone())
     }
 
     /// Moves to a new history that has reached `revision`. Returns the response that says so.

@@ -4,19 +4,19 @@ use std::ffi::OsString;
 
 use cli::Stop;
 use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use etch_client::{Error, Event, WatchResponse};
+use etch_client::{Error, Event, Listing, WatchResponse};
 
 use super::tell;
 use crate::v3::session::{FAILED, INTERRUPTED, Session, stop};
 use crate::v3::stored::Pages;
 
-/// Prints the watched keys in key order, and runs the command for each. Returns the revision at
-/// which they were read.
+/// Prints the watched keys in key order, and runs the command for each. Returns the listing
+/// after which the watch continues.
 pub(super) async fn tell_current(
     session: &Session,
     watch: &WatchCreateRequest,
     command: &[OsString],
-) -> Result<i64, Stop> {
+) -> Result<Listing, Stop> {
     let range = RangeRequest {
         key: watch.key.clone(),
         range_end: watch.range_end.clone(),
@@ -25,8 +25,11 @@ pub(super) async fn tell_current(
     // Like the watch itself, the read waits for the end of an outage.
     let mut pages = Pages::new(session.client_without_timeout(), range);
 
+    let mut listing = Listing::default();
     let mut first_header = None;
     while let Some(page) = pages.next().await.map_err(unread)? {
+        listing.add(&page);
+
         // Later pages are read at the revision of the first, but their headers have the current one.
         let header = Some(*first_header.get_or_insert(page.header.unwrap_or_default()));
         if page.kvs.is_empty() {
@@ -38,7 +41,7 @@ pub(super) async fn tell_current(
             WatchResponse { header, events: events.collect(), ..WatchResponse::default() };
         tell(response, session.format, command).await?;
     }
-    Ok(first_header.unwrap_or_default().revision)
+    Ok(listing)
 }
 
 /// A compaction ends the listing as it would end the watch.

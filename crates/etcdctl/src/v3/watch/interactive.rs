@@ -7,7 +7,7 @@ use etch_client::Watcher;
 use tokio::sync::{mpsc, watch};
 
 use super::arguments::{Positionals, Variables, watch_request};
-use super::{COMMAND, is_last, start, tell};
+use super::{COMMAND, start, tell};
 use crate::v3::session::{BAD_ARGUMENTS, BAD_INPUT, Session, failed};
 use crate::v3::show::Format;
 use crate::v3::words;
@@ -46,12 +46,10 @@ pub(super) async fn run(session: &Session, variables: &Variables) -> Result<(), 
                     }
                 };
                 let watcher = start(session, &call, request, &command).await?;
-                let is_initial = call.flags.is("initial");
                 let (stops, progress) = (stops.clone(), progress.subscribe());
                 let format = session.format;
                 tokio::spawn(async move {
-                    if let Err(stop) = follow(watcher, progress, format, is_initial, &command).await
-                    {
+                    if let Err(stop) = follow(watcher, progress, format, &command).await {
                         let _ = stops.send(stop).await;
                     }
                 });
@@ -67,7 +65,6 @@ async fn follow(
     mut watcher: Watcher,
     mut progress: watch::Receiver<()>,
     format: Format,
-    is_initial: bool,
     command: &[OsString],
 ) -> Result<(), Stop> {
     let mut is_created = false;
@@ -82,7 +79,7 @@ async fn follow(
             }
         };
         is_created = true;
-        let is_last = is_last(&response, is_initial);
+        let is_last = response.canceled;
         tell(response, format, command).await?;
         if is_last {
             return Ok(());

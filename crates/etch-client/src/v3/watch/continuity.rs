@@ -83,6 +83,11 @@ impl Seen {
         }
     }
 
+    /// Whether a member has responded to the watch before.
+    pub(super) fn has_response(&self) -> bool {
+        self.cluster_id != 0
+    }
+
     pub(super) fn record_put(&mut self, pair: &KeyValue) {
         let is_large = pair.value.len() > VALUE_MAX_BYTES;
         self.last_deletion = None;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Etcdctl, Process, Program, TIMEOUT};
+use e2e::{Cluster, Etcdctl, Exit, Process, Program, TIMEOUT};
 use etch_client::futures_util::StreamExt as _;
 use etch_client::{Client, Config, Mirror, User, Watcher, op};
 use nix::sys::signal::Signal;
@@ -267,20 +267,64 @@ async fn a_replaced_cluster_is_detected_through_a_go_proxy() {
     behind_a_proxy_that_stays(Program::GoEtcd34).await;
 }
 
-#[test]
-fn etcdctl_watch_warns_and_continues_when_the_cluster_is_replaced() {
+/// Starts `etcdctl`, and replaces the cluster while it is paused. Returns how it ends.
+fn across_a_replacement(old: &str, line: &str, new: &str) -> (Exit, String) {
     let mut site = Site::start(Program::Ours);
-    site.run("put k 1; put k old");
-    let command = site.etcdctl().command(&["watch", "--rev", "1", "k"]);
-    let mut watch = Process::spawn("watch", command, &site.cluster.directory().join("watch.log"));
-    let shows = |watch: &Process, text| {
-        watch.wait_log(text);
-    };
-    shows(&watch, "old");
-    watch.signal(Signal::SIGSTOP);
-    site.start_over("");
-    watch.signal(Signal::SIGCONT);
-    shows(&watch, "history has changed");
-    site.run("put k fresh");
-    shows(&watch, "fresh");
+    site.run(old);
+    let command = site.etcdctl().command(&Vec::from_iter(line.split(' ')));
+    let mut tool = Process::spawn("etcdctl", command, &site.cluster.directory().join("tool.log"));
+    e2e::metrics::wait_for(site.cluster.member(0).client(), "mvcc_watcher_total 1\n");
+    if line.starts_with("watch") {
+        site.run("put m/seen 1");
+        tool.wait_log("m/seen");
+    }
+
+    tool.signal(Signal::SIGSTOP);
+    site.start_over(new);
+    tool.signal(Signal::SIGCONT);
+    (tool.wait(TIMEOUT), tool.log())
+}
+
+#[test]
+fn etcdctl_watch_ends_when_the_cluster_is_replaced() {
+    for (old, line, new) in [
+        ("put m/a 1", "watch --prefix m/", ""),
+        // The new cluster has passed the revision, and even has the last event.
+        ("put m/a 1", "watch --initial --prefix m/", "put m/a 2; put m/seen 1; put x 1"),
+        ("put x 1", "watch --initial --prefix m/", "put m/a 1; put m/seen 1; put x 1"),
+        (
+            "put m/a 1; put m/b 1",
+            "watch --initial --prefix m/",
+            "put m/a 2; put m/b 1; put m/seen 1; put x 1",
+        ),
+    ] {
+        let (exit, log) = across_a_replacement(old, line, new);
+        assert!(exit == Exit::Code(5) && log.contains("history has changed"), "{new}: {log}");
+    }
+}
+
+#[test]
+fn etcdctl_wait_finds_its_value_in_a_cluster_that_has_passed_its_revision() {
+    for (old, line, new) in [
+        ("put x 1; put x 2", "wait k", "put k 1; put x 1; put x 2"),
+        ("put x 1; put k old", "wait k --value new", "put k new; put x 1; put x 2"),
+        ("put k 1", "wait k --absent", "put x 1; put x 2"),
+    ] {
+        let (exit, log) = across_a_replacement(old, line, new);
+        assert_eq!(exit, Exit::Code(0), "{line}: {log}");
+    }
+}
+
+#[test]
+fn an_initial_watch_continues_across_a_restart() {
+    let mut site = Site::start(Program::Ours);
+    site.run("put m/a 1; put m/b 1");
+    let command = site.etcdctl().command(&["watch", "--initial", "--prefix", "m/"]);
+    let watch = Process::spawn("watch", command, &site.cluster.directory().join("watch.log"));
+    watch.wait_log("m/b");
+    for (round, commands) in ["put m/a 2; del m/b", "compaction 5", ""].into_iter().enumerate() {
+        site.restart(commands);
+        site.run(&format!("put m/round{round} 1"));
+        watch.wait_log(&format!("m/round{round}"));
+    }
 }
