@@ -12,7 +12,7 @@ use etch_client::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
 use etch_client::mvccpb::event::EventType;
-use etch_client::{Client, Config, Error, Event, prefix_end};
+use etch_client::{Client, Config, Error, Event, Listing, prefix_end};
 use prost::Message as _;
 use tls::ClientSettings;
 
@@ -102,22 +102,11 @@ fn destination(call: &Call) -> Result<Client, Stop> {
     let mut config = Config::new(vec![call.arg(0)]);
     session::set_timeouts(call, &mut config);
 
-    // In Go's etcdctl, this flag concerns only the source. Scripts for etch 0.5 may rely on it for a
-    // destination too, so it still applies to one that has no CA of its own.
-    let skip_verify =
-        call.globals.is("insecure-skip-tls-verify") && call.flags.text("dest-cacert").is_none();
-    if skip_verify
-        && (call.arg(0).starts_with("https://") || !call.flags.is("dest-insecure-transport"))
-    {
-        hint(
-            "the destination's certificate is not verified either; pass --dest-cacert to verify it",
-        );
-    }
+    // `--insecure-skip-tls-verify` concerns only the source.
     config.tls = ClientSettings {
         ca: path("dest-cacert"),
         cert: path("dest-cert"),
         key: path("dest-key"),
-        skip_verify,
         ..ClientSettings::default()
     };
     config.is_tls_default = !call.flags.is("dest-insecure-transport");
@@ -171,7 +160,7 @@ impl Mirror {
         };
         let mut watcher = self.source.watch(request);
         if self.revision <= 0 {
-            watcher = watcher.after(self.copy().await?);
+            watcher = watcher.after_listing(self.copy().await?);
         }
         loop {
             let response = watcher.next().await.map_err(failed)?;
@@ -194,21 +183,22 @@ impl Mirror {
         }
     }
 
-    /// Copies all keys at one revision. Returns that revision.
-    async fn copy(&self) -> Result<i64, Stop> {
+    /// Copies all keys at one revision.
+    async fn copy(&self) -> Result<Listing, Stop> {
         let (key, range_end) = self.range();
         let range = RangeRequest {
             key: key.into(),
             range_end: range_end.into(),
             ..RangeRequest::default()
         };
-        let (mut pages, mut revision) = (Pages::new(self.source.clone(), range), None);
+        let mut pages = Pages::new(self.source.clone(), range);
+        let mut listing = Listing::default();
         while let Some(page) = pages.next().await.map_err(failed)? {
-            revision = revision.or(page.header.map(|header| header.revision));
+            listing.add(&page);
             let puts = page.kvs.iter().map(|pair| self.put(&pair.key, pair.value.clone()));
             self.write(puts, COPY_MAX_BYTES).await?;
         }
-        Ok(revision.unwrap_or(0))
+        Ok(listing)
     }
 
     /// Writes operations in as few transactions as possible. An operation of more than `bytes_max`
