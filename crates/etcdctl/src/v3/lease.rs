@@ -133,7 +133,11 @@ fn keep_alive(call: &Call) -> Result<(), Stop> {
 async fn renew_until_expired(session: &Session, mut keep_alive: KeepAlive) -> Result<(), Stop> {
     let mut time_limit = Duration::MAX;
     let mut printed = Ok(());
-    while let Ok(renewed) = timeout(time_limit, keep_alive.renew()).await {
+    loop {
+        // The lease may still exist, because a new leader extends it.
+        let renewed = timeout(time_limit, keep_alive.renew()).await.map_err(|_| {
+            Stop::error(BAD_CONNECTION, "the lease could not be renewed within its TTL")
+        })?;
         let renewed = renewed.map_err(|error| stop(BAD_CONNECTION, error))?;
         let Ok(ttl @ 1..) = u64::try_from(renewed.ttl) else { break };
         printed = session.show(&renewed);

@@ -1,12 +1,17 @@
 //! `wait`: blocks until a key exists, has a value, or is gone.
 //!
 //! Invariants: it exits with [`UNMET`] only after the cluster has confirmed that the condition does
-//!             not hold, so no script takes an outage for that.
+//!             not hold, and the watch has caught up with that read. So no script takes an outage
+//!             for that.
+
+use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, escape};
 use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use etch_client::mvccpb::event::EventType;
-use etch_client::{Client, Event, op};
+use etch_client::{Client, Event, WatchResponse, op};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::range::PREFIX;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, UNMET, failed};
@@ -32,6 +37,13 @@ pub(crate) const COMMAND: Command =
              with 1 if the cluster cannot be reached.",
         );
 
+/// The keys are read again at this interval, and after each reconnect. A cluster that has replaced
+/// the watched one may have met the condition at a revision that the watch has passed.
+const READ_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval of progress requests, and the age of a stream before the first one. Old releases of
+/// Go's etcd respond at once, but send a new watch its earlier events only after 100 ms.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
+
 enum Condition {
     Exists,
     HasValue(Vec<u8>),
@@ -50,22 +62,52 @@ enum State {
     UnmetAt(i64),
 }
 
+/// What the watch and the timeout tell each other.
+#[derive(Default)]
+struct Progress {
+    /// The revision up to which the condition is known not to have held; `None` before the first read.
+    unmet_through: watch::Sender<Option<i64>>,
+    /// Whether the timeout waits for the watch to catch up.
+    is_awaited: watch::Sender<bool>,
+}
+
 fn run(call: &Call) -> Result<(), Stop> {
     let goal = Goal::of(call)?;
     // The client logs in with its first request, which waits for the end of an outage.
     session::run_without_login(call, async |session: Session| {
         let client = session.client_without_timeout();
-        let Some(timeout) = call.flags.time("timeout") else { return goal.wait(&client).await };
-        if let Ok(outcome) = tokio::time::timeout(timeout, goal.wait(&client)).await {
-            return outcome;
-        }
-
-        // A watch is as silent during an outage as while nothing happens.
-        match goal.read(&session.client, 0).await? {
-            State::Met => Ok(()),
-            State::UnmetAt(_) => Err(Stop::error(UNMET, goal.describe_unmet(call))),
+        let progress = Progress::default();
+        tokio::select! {
+            biased;
+            outcome = goal.wait(&client, &progress) => outcome,
+            outcome = time_out(&session, &goal, &progress) => outcome,
         }
     })
+}
+
+/// Waits for the end of `--timeout`, and then finds out whether the condition was met.
+async fn time_out(session: &Session, goal: &Goal, progress: &Progress) -> Result<(), Stop> {
+    let call = &session.call;
+    let Some(time) = call.flags.time("timeout") else { return std::future::pending().await };
+    sleep(time).await;
+
+    // A watch is as silent during an outage as while nothing happens.
+    let State::UnmetAt(revision) = goal.read(&session.client, 0).await? else { return Ok(()) };
+
+    // The condition may have held while the watch's member hung. The watch needs time to notice
+    // that, and to get the missed changes from another member.
+    let mut unmet_through = progress.unmet_through.subscribe();
+    let caught_up = unmet_through.wait_for(|known| known.is_none_or(|known| known >= revision));
+    let limits = ["keepalive-time", "keepalive-timeout", "command-timeout"];
+    let limit = limits.iter().filter_map(|name| call.globals.time(name)).sum();
+    progress.is_awaited.send_replace(true);
+    if timeout(limit, caught_up).await.is_err() {
+        let text = "timed out: the watch is behind, so the condition may have held for a moment";
+        let hint =
+            "the member is stuck, or the endpoint is Go's gRPC proxy, which reports no progress";
+        return Err(Stop::error(FAILED, text).with_hint(hint));
+    }
+    Err(Stop::error(UNMET, goal.describe_unmet(call)))
 }
 
 impl Goal {
@@ -90,10 +132,11 @@ impl Goal {
         Ok(Self { range: RangeRequest { limit: 1, keys_only, ..range }, condition })
     }
 
-    async fn wait(&self, client: &Client) -> Result<(), Stop> {
+    async fn wait(&self, client: &Client, progress: &Progress) -> Result<(), Stop> {
         loop {
             let State::UnmetAt(revision) = self.read(client, 0).await? else { return Ok(()) };
-            if self.watch(client, revision).await? {
+            progress.unmet_through.send_replace(Some(revision));
+            if self.watch(client, revision, progress).await? {
                 return Ok(());
             }
         }
@@ -116,35 +159,74 @@ impl Goal {
 
     /// Follows the changes after a revision. Returns `true` when the condition is met, and `false`
     /// if changes were lost to a compaction or a restore.
-    async fn watch(&self, client: &Client, revision: i64) -> Result<bool, Stop> {
+    async fn watch(&self, client: &Client, after: i64, progress: &Progress) -> Result<bool, Stop> {
         let request = WatchCreateRequest {
             key: self.range.key.clone(),
             range_end: self.range.range_end.clone(),
             ..WatchCreateRequest::default()
         };
-        let mut watcher = client.watch(request).after(revision);
+        let mut watcher = client.watch(request).after(after);
+        let mut read_at = Instant::now() + READ_INTERVAL;
+        // `None` until the first stream exists.
+        let mut ask_at = None;
 
         loop {
-            let response = watcher.next().await.map_err(failed)?;
-            if response.compact_revision != 0 || response.is_history_changed() {
-                return Ok(false);
-            }
-            if response.canceled {
-                let text = format!("watch was canceled ({})", response.cancel_reason);
-                return Err(Stop::error(FAILED, text));
-            }
-
-            // All deletes of one revision leave the same keys behind.
-            let revisions =
-                response.events.chunk_by(|left, right| revision_of(left) == revision_of(right));
-            for events in revisions {
-                match self.is_met_by(client, events).await {
-                    Ok(false) => {}
-                    Err(stop) if super::past::is_compacted(&stop) => return Ok(false),
-                    outcome => return outcome,
+            let response = tokio::select! {
+                response = watcher.next() => response.map_err(failed)?,
+                () = sleep_until(read_at) => {
+                    if matches!(self.read(client, 0).await?, State::Met) {
+                        return Ok(true);
+                    }
+                    read_at = Instant::now() + READ_INTERVAL;
+                    continue;
                 }
+                () = progress.until_due(ask_at) => {
+                    // Without a stream, the next request will do.
+                    let _ = watcher.request_progress();
+                    ask_at = Some(Instant::now() + PROGRESS_INTERVAL);
+                    continue;
+                }
+            };
+
+            if response.created {
+                let is_reconnect = ask_at.is_some();
+                if is_reconnect {
+                    read_at = Instant::now();
+                }
+                ask_at = Some(Instant::now() + PROGRESS_INTERVAL);
+            }
+            if let Some(is_met) = self.examine(client, &response).await? {
+                return Ok(is_met);
+            }
+            progress.record(&response);
+        }
+    }
+
+    /// Returns the result of [`Goal::watch`], if a response decides it.
+    async fn examine(
+        &self,
+        client: &Client,
+        response: &WatchResponse,
+    ) -> Result<Option<bool>, Stop> {
+        if response.compact_revision != 0 || response.is_history_changed() {
+            return Ok(Some(false));
+        }
+        if response.canceled {
+            let text = format!("watch was canceled ({})", response.cancel_reason);
+            return Err(Stop::error(FAILED, text));
+        }
+
+        // All deletes of one revision leave the same keys behind.
+        let revisions =
+            response.events.chunk_by(|left, right| revision_of(left) == revision_of(right));
+        for events in revisions {
+            match self.is_met_by(client, events).await {
+                Ok(false) => {}
+                Err(stop) if super::past::is_compacted(&stop) => return Ok(Some(false)),
+                outcome => return outcome.map(Some),
             }
         }
+        Ok(None)
     }
 
     /// Whether the condition holds after the events of one revision.
@@ -173,6 +255,25 @@ impl Goal {
             (Condition::Absent, false) => format!("timed out: {key} still exists"),
             (Condition::Absent, true) => format!("timed out: some keys still begin with {key}"),
         }
+    }
+}
+
+impl Progress {
+    /// Records a response whose events have not met the condition.
+    fn record(&self, response: &WatchResponse) {
+        let reached = match response.events.last() {
+            Some(event) => revision_of(event),
+            None if response.is_progress() => response.header.unwrap_or_default().revision,
+            None => return,
+        };
+        self.unmet_through.send_modify(|known| *known = (*known).max(Some(reached)));
+    }
+
+    /// Returns when a progress request is wanted, but not before `time`. Without one, it never does.
+    async fn until_due(&self, time: Option<Instant>) {
+        let Some(time) = time else { return std::future::pending().await };
+        let _ = self.is_awaited.subscribe().wait_for(|is_awaited| *is_awaited).await;
+        sleep_until(time).await;
     }
 }
 

@@ -126,6 +126,61 @@ fn wait_notices_a_state_that_lasts_one_revision() {
 }
 
 #[test]
+fn wait_notices_a_state_that_passed_while_its_member_hung() {
+    let mut cluster = Cluster::start("conditions-hang", Program::Ours, 3);
+    let leader = cluster.wait_leader(TIMEOUT);
+    let client = cluster.connect(leader);
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    let endpoints = followers.map(|number| cluster.member(number).client_url()).join(",");
+    let mut shell = shell(&cluster);
+    shell.export("ETCDCTL_ENDPOINTS", &endpoints);
+
+    // The hung member is noticed only after the timeout.
+    let options = "--keepalive-time 1s --keepalive-timeout 4s --command-timeout 20s";
+    let mut waiter = shell.start(&format!("etcdctl wait k --value ready --timeout 4s {options}"));
+    let watched = eventually("the watch", TIMEOUT, || {
+        followers.into_iter().find(|number| {
+            let metrics = e2e::http::get(cluster.member(*number).client(), "/metrics").unwrap();
+            metrics.body.contains("mvcc_watcher_total 1\n")
+        })
+    });
+    cluster.member_mut(watched).signal(Signal::SIGSTOP);
+    client.put("k", "ready");
+    client.put("k", "gone");
+    assert_eq!(waiter.wait(TIMEOUT), Exit::Code(0), "{}", waiter.log());
+}
+
+#[test]
+fn wait_times_out_in_a_busy_cluster() {
+    let programs: &[Program] = if cfg!(feature = "real") {
+        &[Program::Ours, Program::GoEtcd34, Program::GoEtcd37]
+    } else {
+        &[Program::Ours]
+    };
+    for program in programs {
+        let cluster = Cluster::start("conditions-busy", *program, 1);
+        let client = cluster.connect(0);
+        let mut waiter = shell(&cluster).start("etcdctl wait k --timeout 500ms");
+        let exit = eventually("the timeout", TIMEOUT, || {
+            client.put("other", "");
+            waiter.exit()
+        });
+        assert_eq!(exit, Exit::Code(UNMET), "{program:?}: {}", waiter.log());
+    }
+}
+
+#[test]
+fn keep_alive_fails_if_it_cannot_renew_the_lease() {
+    let mut cluster = Cluster::start("conditions-renew", Program::Ours, 1);
+    let shell = shell(&cluster);
+    let mut renewer =
+        shell.start("etcdctl lease keep-alive $(etcdctl lease grant 3 | cut -d' ' -f2)");
+    renewer.wait_log("keepalived");
+    cluster.member_mut(0).kill9();
+    assert_eq!(renewer.wait(TIMEOUT), Exit::Code(2), "{}", renewer.log());
+}
+
+#[test]
 fn an_initial_watch_misses_no_change_made_while_it_lists() {
     let cluster = Cluster::start("conditions-initial", Program::Ours, 1);
     let shell = shell(&cluster);
