@@ -107,12 +107,23 @@ struct PendingProgress {
 
 struct Watch {
     topic: Topic,
-    /// Replaces `next_revision` in the first create request.
-    first_start: Option<i64>,
+    /// Whether its create requests begin one revision early; see [`Table::add_current`].
+    starts_early: bool,
     /// The first revision that has not been read; 0 until a watch of future events is created.
     next_revision: i64,
     /// The member's ID for it on the current stream.
     id: Option<i64>,
+}
+
+impl Watch {
+    /// Returns the start revision of its next create request; 0 means the member's next revision.
+    fn start_revision(&self) -> i64 {
+        if self.starts_early && self.next_revision > 1 {
+            self.next_revision - 1
+        } else {
+            self.next_revision
+        }
+    }
 }
 
 impl Table {
@@ -120,16 +131,17 @@ impl Table {
         let key = self.next_key;
         self.next_key += 1;
         self.request_bytes += topic.request_bytes();
-        self.watches.insert(key, Watch { topic, first_start: None, next_revision, id: None });
+        self.watches.insert(key, Watch { topic, starts_early: false, next_revision, id: None });
         self.to_create.insert(key);
         key
     }
 
-    /// Adds a watch of the events after the member's current `revision`. It starts at that revision,
-    /// because Go's etcd reports no progress for a stream on which a watch starts in the future.
-    pub(super) fn add_after(&mut self, topic: Topic, revision: i64) -> Key {
-        let key = self.add(topic, revision + 1);
-        self.watches.entry(key).and_modify(|watch| watch.first_start = Some(revision));
+    /// Adds a watch that has caught up with the member. Go's etcd reports no progress for a stream on
+    /// which a watch starts in the future. So this one starts a revision early, also after each
+    /// failover, and its owner drops the repeated events.
+    pub(super) fn add_current(&mut self, topic: Topic, next_revision: i64) -> Key {
+        let key = self.add(topic, next_revision);
+        self.watches.entry(key).and_modify(|watch| watch.starts_early = true);
         key
     }
 
@@ -207,9 +219,8 @@ impl Table {
             return None;
         } else if let Some(key) = self.to_create.pop_first() {
             self.creating.push_back(key);
-            let watch = self.watches.get_mut(&key).expect("removing a watch removes its request");
-            let start_revision = watch.first_start.take().unwrap_or(watch.next_revision);
-            RequestUnion::CreateRequest(watch.topic.request(start_revision))
+            let watch = self.watches.get(&key).expect("removing a watch removes its request");
+            RequestUnion::CreateRequest(watch.topic.request(watch.start_revision()))
         } else if self.begin_progress() {
             RequestUnion::ProgressRequest(WatchProgressRequest {})
         } else {
@@ -375,8 +386,9 @@ mod tests {
         for (key, start) in [("now", 0), ("past", 2), ("notified", 2), ("future", 90)] {
             table.add(topic(key), start);
         }
+        table.add_current(topic("current"), 0);
         requests(&mut table);
-        (0..4).for_each(|id| drop(table.receive(created(id, 5))));
+        (0..5).for_each(|id| drop(table.receive(created(id, 5))));
         table.receive(response(2, 7));
 
         table.request_progress();
@@ -388,6 +400,7 @@ mod tests {
                 "create past from 2",
                 "create notified from 8",
                 "create future from 90",
+                "create current from 5",
                 "progress"
             ]
         );

@@ -91,9 +91,9 @@ impl Trunk {
     ) -> bool {
         let mut state = self.state.lock();
         let key = match after {
-            None => state.table.add(topic.clone(), 0),
+            None => state.table.add_current(topic.clone(), 0),
             Some(revision) if revision < state.table.member_revision() => return false,
-            Some(revision) => state.table.add_after(topic.clone(), revision),
+            Some(revision) => state.table.add_current(topic.clone(), revision + 1),
         };
 
         let subscriber = (mailbox.session, serial);

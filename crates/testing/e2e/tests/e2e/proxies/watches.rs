@@ -212,15 +212,39 @@ fn a_watch_that_starts_later_or_in_the_past_does_not_keep_progress_from_others()
     for start in [0, past, past + 1] {
         let (mut stream, _) = watch(&client, &[], start);
         let revision = client.put("other", "");
-        // A member ignores the request while a watch is behind.
-        eventually("progress", TIMEOUT, || {
-            let request_union = Some(RequestUnion::ProgressRequest(Default::default()));
-            stream.send(&WatchRequest { request_union });
-            let response = e2e::v3::typed::response_within(&mut stream, TIMEOUT / 20)?;
-            assert_eq!((response.events.len(), response.header?.revision), (0, revision));
-            Some(())
-        });
+        expect_progress(&mut stream, revision);
     }
+}
+
+fn expect_progress(stream: &mut Stream, revision: i64) {
+    // A member ignores the request while a watch is behind.
+    eventually("progress", TIMEOUT, || {
+        let request_union = Some(RequestUnion::ProgressRequest(Default::default()));
+        stream.send(&WatchRequest { request_union });
+        let response = e2e::v3::typed::response_within(stream, TIMEOUT / 20)?;
+        assert_eq!((response.events.len(), response.header?.revision), (0, revision));
+        Some(())
+    });
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn progress_continues_without_a_write_after_a_go_member_has_restarted() {
+    let mut cluster = Cluster::start("proxies", Program::GoEtcd37, 1);
+    let proxy = Proxy::start("grpc-proxy", &cluster, &[]);
+    let client = Client::new(proxy.address);
+    let (mut old, _) = watch(&client, &[], 0);
+    let revision = client.put("k", "1");
+    expect(&mut old, &[revision]);
+
+    cluster.member_mut(0).kill_and_restart();
+    let (mut new, _) = watch(&client, &[], 0);
+    expect_progress(&mut new, revision);
+
+    // The member has sent the last event again, but no client gets it twice.
+    let revision = client.put("k", "2");
+    expect(&mut old, &[revision]);
+    expect(&mut new, &[revision]);
 }
 
 #[test]
