@@ -2,9 +2,12 @@
 //!
 //! Source:     Go's etcdctl.
 
+mod lowering;
+
 use std::time::Duration;
 
-use cli::{Call, Command, Stop, note};
+use cli::{Call, Command, Stop};
+use etch_client::Client;
 use etch_client::etcdserverpb::DowngradeRequest;
 use etch_client::etcdserverpb::downgrade_request::DowngradeAction;
 
@@ -14,7 +17,7 @@ use super::show::Done;
 /// The server's error does not say which target it expects.
 const INVALID_TARGET: &str = "invalid downgrade target version";
 const IN_PROGRESS: &str = "downgrade job in progress";
-/// How long a hint or a warning waits for `/version`.
+/// Timeout for reading `/version`.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) const COMMAND: Command = Command::group(
@@ -35,8 +38,13 @@ fn validate(call: &Call) -> Result<(), Stop> {
     ask(call, "validate", DowngradeAction::Validate, target(call)?)
 }
 
-const ENABLE: Command =
-    Command::new("enable", "<version>", "start a downgrade to this version", &[], enable);
+const ENABLE: Command = Command::new(
+    "enable",
+    "<version>",
+    "lower the cluster version, so that members can run this release",
+    &[],
+    enable,
+);
 
 fn enable(call: &Call) -> Result<(), Stop> {
     ask(call, "enable", DowngradeAction::Enable, target(call)?)
@@ -74,27 +82,20 @@ fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Res
             Err(error) => return Err(failed(error)),
         };
 
-        let text = format!("Downgrade {name} success, cluster version {}", response.version);
-        session.show(&Done { text, header: response.header, has_fields: false })?;
-
-        // Success only means that the downgrade has begun. A Go leader takes seconds to lower the
-        // version, and the older release cannot open a data directory before then.
-        if action == DowngradeAction::Enable
-            && let Some(cluster) = cluster_version(&session).await
-            && minor_of(&cluster) > minor_of(&version)
-        {
-            note(&format!(
-                "warning: the cluster version is still {cluster}; replace a member only when \
-                 `etcdcluster` in its /version is lower"
-            ));
+        // The response only means that the downgrade has begun. A Go leader takes seconds to lower
+        // the version, and the older release cannot open a data directory before then.
+        if action == DowngradeAction::Enable {
+            lowering::wait(&session, &version).await?;
         }
-        Ok(())
+
+        let text = format!("Downgrade {name} success, cluster version {}", response.version);
+        session.show(&Done { text, header: response.header, has_fields: false })
     })
 }
 
 /// Reads the cluster version from `/version`, if an endpoint serves that path.
-async fn cluster_version(session: &Session) -> Option<String> {
-    let versions = async { session.client.v2()?.versions().await };
+async fn cluster_version(client: &Client) -> Option<String> {
+    let versions = async { client.v2()?.versions().await };
     let versions = tokio::time::timeout(VERSION_TIMEOUT, versions).await.ok()?.ok()?;
     Some(versions.cluster)
 }
@@ -108,7 +109,7 @@ fn minor_of(version: &str) -> Option<u16> {
 /// reports 3.7 while its cluster version is 3.4.
 async fn explain_target(session: &Session, target: &str) -> String {
     const RULE: &str = "the target must be one release below the cluster version";
-    let Some(cluster) = cluster_version(session).await else {
+    let Some(cluster) = cluster_version(&session.client).await else {
         return format!("{RULE}, which is `etcdcluster` in /version");
     };
 

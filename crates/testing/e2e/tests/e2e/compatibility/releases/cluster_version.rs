@@ -1,8 +1,8 @@
 //! Lowering the cluster version beside members of Go's etcd.
 
-use e2e::{Program, TIMEOUT, eventually, http};
+use e2e::{Exit, Program, TIMEOUT, eventually, http};
 
-use super::{join, name_of, start_with, swap, v2, wait_cluster_version};
+use super::{join, name_of, start_with, swap, v2, versions, wait_cluster_version};
 
 #[test]
 fn cancelling_a_downgrade_through_a_go_member_restores_the_version() {
@@ -51,6 +51,32 @@ fn go_opens_a_directory_right_after_a_downgrade() {
     client.ok("maintenance/downgrade", r#"{"action":"ENABLE","version":"3.6"}"#);
     swap(member, Program::GoEtcd36);
     member.connect().put("k", "v");
+}
+
+#[test]
+fn downgrade_enable_returns_when_a_go_leader_has_lowered_the_version() {
+    let mut cluster = start_with("release-lowered-wait", &[Program::GoEtcd37; 2], &[]);
+    cluster.members().iter().for_each(|member| wait_cluster_version(member, "3.7"));
+    cluster.member(0).etcdctl().ok(&["downgrade", "enable", "3.6"]);
+    for member in cluster.members() {
+        let found = versions(member);
+        assert!(found["etcdcluster"] == "3.6.0" && found["storage"] == "3.6.0", "{found}");
+    }
+    swap(cluster.member_mut(1), Program::GoEtcd36);
+}
+
+#[test]
+fn downgrade_enable_fails_while_a_member_keeps_the_higher_version() {
+    let mut cluster =
+        start_with("release-lowered-down", &[Program::Ours; 3], &[("enable-v2", "false")]);
+    cluster.members().iter().for_each(|member| wait_cluster_version(member, "3.5"));
+    cluster.member_mut(2).terminate();
+    let done = cluster.member(0).etcdctl().run(&["downgrade", "enable", "3.4"]);
+    assert!(
+        done.exit != Exit::Code(0) && done.stderr.contains("did not confirm"),
+        "{}",
+        done.stderr
+    );
 }
 
 #[test]
