@@ -1,7 +1,7 @@
 //! Chooses the endpoints of a command that has the flag `--cluster`.
 
-use cli::{Stop, hint};
-use etch_client::etcdserverpb::{Member, MemberListRequest};
+use cli::Stop;
+use etch_client::etcdserverpb::Member;
 use etch_client::{Client, Error, Failure};
 use futures_util::future::join_all;
 
@@ -17,21 +17,11 @@ pub(crate) async fn targets(session: &Session) -> Result<Vec<Target>, Stop> {
         return Ok(client.endpoints().iter().map(|endpoint| target(client, endpoint)).collect());
     }
 
-    let listed = client.member_list(MemberListRequest { linearizable: true }).await;
-    let listed = listed.map_err(|error| {
+    // A gRPC proxy lists itself, and a command that asked only it would pass for all members.
+    let members = &client.cluster_members(true).await.map_err(|error| {
         let text = "failed to fetch endpoints from etcd cluster member list";
         Stop::error(FAILED, format!("{text}: {error}"))
     })?;
-    let members = &listed.members;
-    // A gRPC proxy lists proxies, with the ID 0, in place of the members. As in Go's etcdctl, these
-    // become the targets.
-    if members.iter().all(|member| member.id == 0) {
-        hint(
-            "a gRPC proxy lists only proxies, so this does not cover each member; use the endpoint of a member",
-        );
-        let urls = members.iter().flat_map(|proxy| &proxy.client_urls);
-        return Ok(urls.map(|url| target(client, url)).collect());
-    }
 
     let targets = join_all(members.iter().map(|member| targets_of(client, member, members))).await;
     Ok(targets.into_iter().flatten().collect())

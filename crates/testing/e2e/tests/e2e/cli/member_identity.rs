@@ -88,8 +88,7 @@ fn a_proxy_is_not_taken_for_a_member() {
 
     site.cluster.member_mut(2).kill9();
     site.ok("retry etcdctl put k v");
-    let health = site.run("etcdctl endpoint health --cluster");
-    assert!(health.stderr.contains("does not cover each member"), "{health}");
+    site.fails("etcdctl endpoint health --cluster", &["unhealthy cluster"]);
     site.fails("etcdutl check upgrade $ETCDCTL_ENDPOINTS", &["\"m2\"", "obstacles: 1"]);
     let retired = site.ok("etcdctl member retire m2");
     assert!(retired.contains("(\"m2\") removed"), "{retired}");
