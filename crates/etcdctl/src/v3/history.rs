@@ -67,7 +67,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     if until.is_some() && since > until {
         return fail("--since must not be after --until");
     }
-    let history = History { changes: Vec::new(), clock, since, until };
+    let history = History { changes: Vec::new(), losses: Vec::new(), clock, since, until };
     session::run(call, |session| session::until_interrupted(list(session, history)))
 }
 
@@ -112,7 +112,12 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
         Some(store) => store.remark(is_empty),
         None => v2_keys::remark_unsupported(&session, subject, "--from", is_empty).await,
     }
-    Ok(())
+
+    if history.losses.is_empty() {
+        return Ok(());
+    }
+    let stop = Stop::error(session::FAILED, history.losses.join("; "));
+    Err(stop.with_hint("the listed changes are right, but incomplete; a later --since avoids that"))
 }
 
 /// Returns a hint if there may be changes that the request did not find.
@@ -135,6 +140,8 @@ fn is_truncated(change: &Change) -> bool {
 
 struct History {
     changes: Vec<Change>,
+    /// Describes the changes that the source should have, but lacks.
+    losses: Vec<String>,
     clock: Clock,
     /// The time range of the requested changes.
     since: Option<i64>,
@@ -338,7 +345,8 @@ mod tests {
             let change = |(revision, unix_ms)| Change { revision, unix_ms, ..Change::default() };
             let changes =
                 (1..4).zip(times).map(change).collect::<Vec<_>>().into_iter().rev().collect();
-            History { changes, clock: Clock::local(), since: None, until: None }.clock_warning()
+            History { changes, losses: Vec::new(), clock: Clock::local(), since: None, until: None }
+                .clock_warning()
         };
         assert_eq!([warning([9_000, 0, 9_001]), warning([9_000, 5_000, 9_001])], [None, None]);
         assert!(

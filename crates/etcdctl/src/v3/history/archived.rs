@@ -12,7 +12,8 @@ use offline::archive::Archive;
 use super::{History, LeftOut};
 use crate::v3::past::Source;
 
-/// Adds the changes, newest first. Returns remarks about those that are missing.
+/// Adds the changes, newest first, and notes in `found` which of them the archive has lost. Returns
+/// remarks about those that are beyond its reach or the limit.
 pub(super) async fn add(
     found: &mut History,
     archive: &Arc<Archive>,
@@ -32,10 +33,10 @@ pub(super) async fn add(
             Ok(source) => source,
             Err(stop) if position == 0 => return Err(stop),
             Err(stop) => {
-                remarks.push(format!(
-                    "warning: changes up to revision {} are missing: {}",
+                found.losses.push(format!(
+                    "changes up to revision {} are missing: {}",
                     span.end.revision,
-                    stop.text()
+                    stop.text().trim_end()
                 ));
                 break;
             }
@@ -50,8 +51,8 @@ pub(super) async fn add(
             (LeftOut::Compacted(revision), Some(earlier)) if span.base.unix_ms >= since_ms => {
                 let [from, to] = [earlier.end.until_ms, span.base.unix_ms]
                     .map(|it| found.clock.show(it.cast_signed()));
-                remarks.push(format!(
-                    "warning: the archive has a gap from {from} to {to}; changes and deletes after revision {after} and up to {revision} may be missing"
+                found.losses.push(format!(
+                    "the archive has a gap from {from} to {to}; changes and deletes after revision {after} and up to {revision} may be missing"
                 ));
             }
             _ => remarks.extend(left_out.remark(&source, false)),

@@ -83,8 +83,11 @@ fn key_history_lists_a_delete_or_reports_the_archive_gap() {
         let line = "etcdctl history /k --from $ARCHIVE";
         let expected: &[&str] =
             if is_compacted { &["back", "real"] } else { &["back", "-", "real"] };
-        assert_eq!(site.changes(line, &["value"]), expected);
-        assert_eq!(site.run(line).stderr.contains("the archive has a gap"), is_compacted);
+        let listed = format!("{line} -w json || true");
+        assert_eq!(site.changes(&listed, &["value"]), expected);
+        let found = site.run(line);
+        assert_eq!(found.stderr.contains("the archive has a gap"), is_compacted);
+        assert_eq!(found.code, i32::from(is_compacted));
     }
 }
 
