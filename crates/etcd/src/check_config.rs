@@ -1,61 +1,70 @@
-//! `etcd check-config`: fails on a file that would keep the server from starting on this machine.
+//! `etcd check-config`: fails on files with which the server would not start on this machine, or
+//! would not do what they say.
 
 use std::io::{self, ErrorKind};
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
+use std::process::Command;
 
 use cli::{Stop, note, print};
 use config::bootstrap::BootstrapError;
-use config::datadir::{self, DataDirError};
-use config::{Config, LogOutput, NoteLevel, Outcome, flags};
+use config::check::{Checked, Files};
+use config::{Config, LogOutput, datadir, flags};
 use nix::unistd::{AccessFlags, access};
 use startup::StartError;
 use types::with_causes;
 
-/// Checks a file, and prints the settings that differ from the defaults.
-pub(crate) fn run(path: &str) -> Result<(), Stop> {
-    check(path).map_err(|stop| {
-        let text = stop.text().trim_end();
-        // Errors about a single line or the whole file need no more context. A pipe cannot be read
-        // again.
-        if text.starts_with(path) || !Path::new(path).is_file() {
-            return stop;
-        }
-        let lines = config::file::lines_named_in(&std::fs::read(path).unwrap_or_default(), text);
-        let lines: String = lines.iter().map(|line| format!(", line {line}")).collect();
-        Stop::plain(format_args!("{path}{lines}: {text}"))
-    })
-}
-
-fn check(path: &str) -> Result<(), Stop> {
-    let flag = format!("--config-file={path}");
-    let outcome = config::parse(&[flag], &[], &crate::default_route_host).map_err(Stop::plain)?;
-    let Outcome::Run { config, notes } = outcome else { return Ok(()) };
-    for warning in notes.iter().filter(|note| note.level == NoteLevel::Warn) {
-        if warning.message == config::file::SETS_NOTHING {
-            return Err(Stop::plain(format_args!("{path}: {}", warning.message)));
-        }
-        let fields = warning.fields.iter().map(|(key, value)| format!(" {key}={value:?}"));
-        note(&format!("warning: {}{}", warning.message, fields.collect::<String>()));
+/// Checks the files, and prints the settings that differ from the defaults.
+pub(crate) fn run(paths: &[String]) -> Result<(), Stop> {
+    let mut files = Files::read(paths).map_err(Stop::plain)?;
+    let Checked { config, mut warnings, variables } =
+        files.check(&crate::default_route_host).map_err(Stop::plain)?;
+    if config.archive.is_some() {
+        adopt_aws_variables(paths, variables)?;
     }
-    startup::check_files(&config).map_err(failed)?;
-    startup::check_listeners(&config).map_err(failed)?;
-    check_paths(&config)?;
-    let owner = match datadir::inspect(&config.flags.data_dir) {
-        Ok(contents) => contents.owner,
-        // `check_paths` has already warned.
-        Err(DataDirError::List { source, .. }) if is_denied(&source) => None,
-        Err(error) => return Err(Stop::plain(with_causes(&error))),
-    };
-    if let Some(warning) = startup::check_cluster(&config, owner).map_err(failed)? {
+    warnings.extend(check_start(&config).map_err(|why| Stop::plain(files.locate(&why)))?);
+    for warning in warnings {
         note(&format!("warning: {warning}"));
     }
-    let is_set =
-        |(name, value): &&(&str, String)| flags::find(name).is_some_and(|it| !it.is_default(value));
+
+    // The default data directory is left out, because a unit may set another one.
+    let default_dir = format!("{}.etcd", config.flags.name);
+    let is_set = |(name, value): &&(&str, String)| match *name {
+        "data-dir" => *value != default_dir,
+        _ => flags::find(name).is_some_and(|flag| !flag.is_default(value)),
+    };
     let mut set = config.effective.iter().filter(is_set);
     set.try_for_each(|(name, value)| print(&format!("--{name}={value:?}\n")))
 }
 
-fn failed(error: StartError) -> Stop {
+/// The archive takes its credentials from the environment of the process. So if the files set
+/// them, the check starts again with them.
+fn adopt_aws_variables(paths: &[String], mut variables: Vec<(String, String)>) -> Result<(), Stop> {
+    variables.retain(|(name, value)| {
+        name.starts_with("AWS_") && std::env::var(name).ok().as_ref() != Some(value)
+    });
+    if variables.is_empty() {
+        return Ok(());
+    }
+    if let Some(path) = paths.iter().find(|path| !Path::new(path).is_file()) {
+        return Err(Stop::plain(format_args!("{path}: AWS_ variables need a regular file")));
+    }
+
+    let mut again = Command::new(platform::own_executable());
+    let error = again.args(std::env::args_os().skip(1)).envs(variables).exec();
+    Err(Stop::plain(format_args!("check with the AWS_ variables: {error}")))
+}
+
+/// Checks what depends on this machine. Returns a warning, or why a start would fail.
+fn check_start(config: &Config) -> Result<Option<String>, String> {
+    startup::check_files(config).map_err(failed)?;
+    startup::check_listeners(config).map_err(failed)?;
+    check_paths(config)?;
+    let contents = datadir::inspect(&config.flags.data_dir).map_err(|it| with_causes(&it))?;
+    startup::check_cluster(config, contents.owner).map_err(failed)
+}
+
+fn failed(error: StartError) -> String {
     let remedy = match error {
         StartError::Cluster(BootstrapError::NameMissing(_)) => {
             "; set `name` to one of the names in `initial-cluster`"
@@ -70,13 +79,15 @@ fn failed(error: StartError) -> Stop {
         }
         _ => "",
     };
-    Stop::plain(with_causes(&error) + remedy)
+    with_causes(&error) + remedy
 }
 
 /// Checks the paths to which the server writes.
-fn check_paths(config: &Config) -> Result<(), Stop> {
+fn check_paths(config: &Config) -> Result<(), String> {
     let mut checked = vec![("data-dir", &config.flags.data_dir, can_fill(&config.flags.data_dir))];
     checked.extend(config.flags.wal_dir.iter().map(|path| ("wal-dir", path, can_fill(path))));
+    let audit_log = config.flags.audit_log.iter();
+    checked.extend(audit_log.map(|path| ("audit-log", path, can_append(path, true))));
     for output in &config.log_outputs {
         if let LogOutput::File(path) = output {
             checked.push(("log-outputs", path, can_append(path, config.log_rotation.is_some())));
@@ -84,18 +95,13 @@ fn check_paths(config: &Config) -> Result<(), Stop> {
     }
     for (key, path, outcome) in checked {
         let Err(error) = outcome else { continue };
-        let text = format!("cannot write to {key} {path:?}: {error}");
-        if !is_denied(&error) {
-            return Err(Stop::plain(format_args!("{text}; correct the path, or create it")));
-        }
-        note(&format!("warning: {text}; check the file as the user that runs the server"));
+        let remedy = match error.kind() {
+            ErrorKind::PermissionDenied => "run this check as the server's user, who needs access",
+            _ => "correct the path, or create it",
+        };
+        return Err(format!("cannot write to {key} {path:?}: {error}; {remedy}"));
     }
     Ok(())
-}
-
-/// The server may run as another user, so this is not necessarily a failure.
-fn is_denied(error: &io::Error) -> bool {
-    error.kind() == ErrorKind::PermissionDenied
 }
 
 /// Checks that files can be created in a directory. The server creates a missing one with its

@@ -20,10 +20,14 @@ pub(crate) static PROGRAM: Program = Program {
         crate::proxies::GRPC_PROXY,
         Command::new(
             "check-config",
-            "<file>",
+            "<file>...",
             "check a configuration file, and print what it sets",
             &[],
             check_config,
+        )
+        .with_details(
+            "It fails if the server would not start, or would ignore a setting. Files of variables\n\
+             are read as by systemd, and a later one overrides an earlier one.",
         ),
         Command::new(
             "completion",
@@ -46,7 +50,11 @@ pub(crate) fn run_if_named(args: &[OsString]) -> Option<ExitCode> {
 }
 
 fn check_config(call: &Call) -> Result<(), Stop> {
-    crate::check_config::run(&only_argument(call)?)
+    let paths: Vec<String> = (0..call.arguments.len()).map(|index| call.arg(index)).collect();
+    if paths.is_empty() || paths.iter().any(String::is_empty) {
+        return Err(Stop::plain("expected the path of a file; see --help"));
+    }
+    crate::check_config::run(&paths)
 }
 
 fn completion(call: &Call) -> Result<(), Stop> {

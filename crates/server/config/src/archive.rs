@@ -56,7 +56,7 @@ impl Archive {
         let location = url.parse().map_err(|why| invalid("archive-url", why))?;
         let count = flags.archive_retention.strip_suffix(['m', 'M']);
         if let Some(count @ 1..) = count.and_then(|count| count.parse::<u16>().ok()) {
-            let note = Note::warn("the unit m in --archive-retention means minutes, not months");
+            let note = Note::advice("the unit m in --archive-retention means minutes, not months");
             notes.push(note.with("hint", format!("for months, write {}d", 30 * u32::from(count))));
         }
         Ok(Some(Self {

@@ -18,7 +18,7 @@ use crate::proxy::{ProxyMode, ProxySettings};
 use crate::security::Security;
 use crate::settings::{Config, LogOutput, QUOTA_SUGGESTED_MAX_BYTES};
 use crate::url::{EndpointUrl, join};
-use crate::{auth, observability, retention, serving};
+use crate::{auth, observability, retention, serving, unused};
 
 /// Default of `--initial-cluster`.
 const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
@@ -50,6 +50,7 @@ pub(crate) fn config(
     config.security = Security::read(&config, notes)?;
     config.automatic = Automatic::read(settings, &config, notes)?;
     warn_about_sizes(&config, notes);
+    unused::warn(settings, &config, notes);
     config.effective = effective(settings, &config);
     Ok(config)
 }
@@ -352,7 +353,7 @@ fn default_data_dir(flags: &mut Flags, notes: &mut Vec<Note>) {
 
 fn warn_about_sizes(config: &Config, notes: &mut Vec<Note>) {
     let over = |message, given: u64, limit: u64| {
-        Note::warn(message)
+        Note::advice(message)
             .with("given", given.to_string())
             .with("suggested-maximum", limit.to_string())
     };

@@ -7,7 +7,7 @@ use crate::load::{ConfigError, Note};
 
 /// Variables that begin with `ETCD_` but are not settings. Container images set `ETCD_VERSION`; the
 /// other variables control checks in etcd itself.
-const NOT_SETTINGS: [&str; 3] = ["ETCD_VERSION", "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY"];
+pub(crate) const NOT_SETTINGS: [&str; 3] = ["ETCD_VERSION", "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY"];
 
 /// Returns the flags set by environment variables, in the order of the variables' names.
 ///
@@ -35,7 +35,7 @@ pub(crate) fn read(
         match on_command_line.get(flag.name) {
             Some(given) if given == value => {
                 notes.push(
-                    Note::warn("environment variable repeats a command-line flag")
+                    Note::advice("environment variable repeats a command-line flag")
                         .with("environment-variable", name),
                 );
                 continue;
@@ -73,7 +73,8 @@ fn used((flag, value): &(&'static Flag, String)) -> Note {
 fn note_on_other(name: &str) -> Option<Note> {
     match name {
         "ETCD_VERSION" => Some(
-            Note::warn("ignored environment variable that is not a setting").with("variable", name),
+            Note::advice("ignored environment variable that is not a setting")
+                .with("variable", name),
         ),
         "ETCD_UNSUPPORTED_ARCH" | "ETCD_VERIFY" => None,
         _ => {

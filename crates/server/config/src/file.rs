@@ -10,6 +10,7 @@ mod yaml;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 
+pub(crate) use self::yaml::describe_key;
 pub use self::yaml::nested_key;
 use crate::flags::{Flag, Kind};
 use crate::load::{ConfigError, Note};
@@ -18,7 +19,7 @@ use crate::load::{ConfigError, Note};
 const BYTES_MAX: usize = 1 << 20;
 
 /// The message of the warning about a file without any setting.
-pub const SETS_NOTHING: &str =
+pub(crate) const SETS_NOTHING: &str =
     "the configuration file sets nothing; add lines such as `data-dir: /var/lib/etcd`";
 const REPEATED: &str = "duplicate key in the configuration file; the last one wins";
 
@@ -33,23 +34,38 @@ struct Setting {
 }
 
 /// A line, counted from 1, and what is wrong with it.
-type LineError = (usize, String);
+pub(crate) type LineError = (usize, String);
 type Flags = Vec<(&'static Flag, String)>;
 
 /// Returns the settings in a file as flags with valid values.
 pub(crate) fn read(path: &str, notes: &mut Vec<Note>) -> Result<Flags, ConfigError> {
-    let mut bytes = Vec::new();
-    let read = std::fs::File::open(path)
-        .and_then(|it| it.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
-    let parsed = match read {
-        Err(error) => Err(format!("read {path}: {error}")),
-        Ok(len) if len > BYTES_MAX => Err(format!("{path} has more than {BYTES_MAX} bytes")),
-        Ok(_) => parse(&bytes, notes).map_err(|(line, why)| format!("{path}, line {line}: {why}")),
-    };
+    let bytes = read_bytes(path).map_err(ConfigError::Verify)?;
+    let parsed = parse(&bytes, notes).map_err(|(line, why)| format!("{path}, line {line}: {why}"));
     if parsed.as_ref().is_ok_and(Vec::is_empty) {
         notes.push(Note::warn(SETS_NOTHING));
     }
     parsed.map_err(ConfigError::Verify)
+}
+
+pub(crate) fn read_bytes(path: &str) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path)
+        .and_then(|it| it.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
+    match read {
+        Err(error) => Err(format!("read {path}: {error}")),
+        Ok(len) if len > BYTES_MAX => Err(format!("{path} has more than {BYTES_MAX} bytes")),
+        Ok(_) => Ok(bytes),
+    }
+}
+
+/// Whether a file has lines of `NAME=value`, rather than YAML or JSON.
+pub(crate) fn has_variables(bytes: &[u8]) -> bool {
+    variables::is_used_in(&decode(bytes))
+}
+
+/// Whether a value seems to come from a template that was not rendered.
+pub(crate) fn is_placeholder(value: &str) -> bool {
+    value.contains("{{") || value.contains("${")
 }
 
 /// Like `--config-file`, for the content of a file.
@@ -74,9 +90,10 @@ pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, LineError> {
             if !is_yaml || !value.as_ref().is_ok_and(|it| it.as_ref().is_none_or(String::is_empty))
             {
                 let note = remark("unknown key in the configuration file; ignoring it", key, *line);
-                notes.push(
-                    nested_key(key).into_iter().fold(note, |it, key| it.with("use-instead", key)),
-                );
+                notes.push(match yaml::intended_key(key).filter(|_| is_yaml) {
+                    Some(intended) => note.with("use-instead", describe_key(intended)),
+                    None => note,
+                });
             }
             continue;
         };
@@ -94,7 +111,7 @@ pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, LineError> {
             continue;
         }
         check(flag, &key, &value).map_err(|why| (line, why))?;
-        if value.contains("{{") || value.contains("${") {
+        if is_placeholder(&value) {
             let message =
                 "value in the configuration file looks like a placeholder; using it as is";
             notes.push(remark(message, &key, line));
@@ -105,18 +122,18 @@ pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, LineError> {
 }
 
 /// Returns the lines of a file that set the flags which `message` names, in ascending order.
-#[must_use]
-pub fn lines_named_in(bytes: &[u8], message: &str) -> Vec<usize> {
+pub(crate) fn lines_named_in(bytes: &[u8], message: &str) -> Vec<usize> {
     let text = decode(bytes);
     let is_yaml = !variables::is_used_in(&text);
     let settings =
         if is_yaml { yaml::settings(&text, &mut Vec::new()) } else { variables::settings(&text) };
-    let words = message.split(|it: char| !it.is_alphanumeric() && it != '-');
+    let words = message.split(|it: char| !it.is_alphanumeric() && !"-_".contains(it));
     let words: Vec<&str> = words.map(|word| word.trim_start_matches('-')).collect();
     let mut lines = BTreeMap::new();
     for Setting { line, key, .. } in settings.unwrap_or_default() {
         let flag = if is_yaml { yaml::flag_of(&key) } else { variables::flag_of(&key) };
-        lines.extend(flag.filter(|flag| words.contains(&flag.name)).map(|flag| (flag.name, line)));
+        let is_named = |flag: &&Flag| words.contains(&flag.name) || words.contains(&key.as_str());
+        lines.extend(flag.filter(is_named).map(|flag| (flag.name, line)));
     }
     BTreeSet::from_iter(lines.into_values()).into_iter().collect()
 }
@@ -125,7 +142,8 @@ fn remark(message: &'static str, key: &str, line: usize) -> Note {
     Note::warn(message).with("key", key).with("line", line.to_string())
 }
 
-fn check(flag: &Flag, key: &str, value: &str) -> Result<(), String> {
+/// Checks the value of a key, and explains an error to somebody who edits a file.
+pub(crate) fn check(flag: &Flag, key: &str, value: &str) -> Result<(), String> {
     let why = match (flag.check(value), flag.kind) {
         _ if value.contains(char::REPLACEMENT_CHARACTER) => "save the file as UTF-8".to_owned(),
         _ if value.contains(|it: char| it.is_control() && !it.is_whitespace()) => {

@@ -24,6 +24,7 @@ pub mod version;
 
 pub mod archive;
 pub mod bootstrap;
+pub mod check;
 pub mod console;
 pub mod datadir;
 pub mod dns;
@@ -39,6 +40,7 @@ mod retention;
 mod security;
 mod serving;
 mod storage;
+mod unused;
 mod usage;
 
 pub use args::loggable;

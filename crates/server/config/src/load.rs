@@ -92,6 +92,9 @@ pub struct Note {
     pub message: &'static str,
     /// The structured fields of the message.
     pub fields: Vec<(&'static str, String)>,
+    /// Whether a warning is about settings that work as they are written. Other warnings fail
+    /// `etcd check-config`.
+    pub is_advice: bool,
 }
 
 /// Severity of a [`Note`].
@@ -105,11 +108,15 @@ pub enum NoteLevel {
 
 impl Note {
     pub(crate) fn info(message: &'static str) -> Self {
-        Self { level: NoteLevel::Info, message, fields: Vec::new() }
+        Self { level: NoteLevel::Info, message, fields: Vec::new(), is_advice: false }
     }
 
     pub(crate) fn warn(message: &'static str) -> Self {
-        Self { level: NoteLevel::Warn, message, fields: Vec::new() }
+        Self { level: NoteLevel::Warn, ..Self::info(message) }
+    }
+
+    pub(crate) fn advice(message: &'static str) -> Self {
+        Self { is_advice: true, ..Self::warn(message) }
     }
 
     pub(crate) fn with(mut self, key: &'static str, value: impl Into<String>) -> Self {
@@ -175,9 +182,9 @@ impl Settings {
         T::parse(self.text(flag)).or_else(|| T::parse(flag.default)).expect("defaults are valid")
     }
 
-    /// Returns a warning for each of `flags` that was given.
+    /// Returns a warning for each of `flags` that was given a value other than its default.
     pub(crate) fn warn_if_given(&self, flags: &[Flag], message: &'static str) -> Vec<Note> {
-        let given = flags.iter().filter(|flag| self.is_given(flag));
+        let given = flags.iter().filter(|flag| !flag.is_default(self.text(flag)));
         given.map(|flag| Note::warn(message).with("setting", format!("--{}", flag.name))).collect()
     }
 }
@@ -193,6 +200,16 @@ pub fn parse(
     arguments: &[String],
     variables: &[(String, String)],
     detect_host: &dyn Fn() -> Option<IpAddr>,
+) -> Result<Outcome, ConfigError> {
+    parse_with_notes(arguments, variables, detect_host, &mut Vec::new())
+}
+
+/// Like [`parse`]; `notes` has the messages after an error too.
+pub(crate) fn parse_with_notes(
+    arguments: &[String],
+    variables: &[(String, String)],
+    detect_host: &dyn Fn() -> Option<IpAddr>,
+    notes: &mut Vec<Note>,
 ) -> Result<Outcome, ConfigError> {
     let line = match args::parse(arguments) {
         Ok(line) => line,
@@ -213,14 +230,22 @@ pub fn parse(
     if asks_version {
         return Ok(Outcome::Print { stdout: version::text(), stderr: String::new() });
     }
-    let mut notes = Vec::new();
-    let given = collect(line.flags, variables, &mut notes)?;
-    let mut settings = merge(&given, &mut notes)?;
+    let given = collect(line.flags, variables, notes)?;
+    let config = build_config(&given, detect_host, notes)?;
+    Ok(Outcome::Run { config, notes: notes.clone() })
+}
+
+/// Builds the checked settings from the given values, of which later ones override earlier ones.
+pub(crate) fn build_config(
+    given: &[(&'static Flag, String, Source)],
+    detect_host: &dyn Fn() -> Option<IpAddr>,
+    notes: &mut Vec<Note>,
+) -> Result<Box<Config>, ConfigError> {
+    let mut settings = merge(given, notes)?;
     let lists =
         given.iter().filter(|it| it.0.name == FLAG.feature_gates.name).map(|it| it.1.as_str());
-    gates::accumulate(&Vec::from_iter(lists), &mut settings, &mut notes);
-    let config = build::config(&settings, detect_host, &mut notes)?;
-    Ok(Outcome::Run { config: Box::new(config), notes })
+    gates::accumulate(&Vec::from_iter(lists), &mut settings, notes);
+    build::config(&settings, detect_host, notes).map(Box::new)
 }
 
 /// Returns what the configuration file says if there is one, and otherwise what the environment and
@@ -286,8 +311,12 @@ fn merge(
     for (flag, newer, given) in older {
         refuse_both(flag, newer, &settings)?;
         notes.push(
-            Note::warn("flag has a newer name").with("flag", flag.name).with("newer-name", newer),
+            Note::advice("flag has a newer name").with("flag", flag.name).with("newer-name", newer),
         );
+        if settings.0.get(newer).is_some_and(|other| other.value != given.value) {
+            let note = Note::warn("setting has no effect, because its older name is given too");
+            notes.push(note.with("setting", format!("--{newer}")).with("older-name", flag.name));
+        }
         settings.0.insert(newer, given);
     }
     Ok(settings)

@@ -9,6 +9,7 @@ use tls::{ClientSettings, ServerSettings, TlsError};
 
 use crate::flags::Flags;
 use crate::load::{ConfigError, Note};
+use crate::proxy::ProxyMode;
 use crate::settings::Config;
 use crate::url::EndpointUrl;
 
@@ -53,6 +54,8 @@ struct Side<'a> {
     revoked: &'a Option<PathBuf>,
     allowed_hosts: &'a [String],
     allowed_names: &'a [String],
+    /// A v2 proxy uses the files for its own connections, even if it listens without TLS.
+    is_proxy: bool,
 }
 
 impl Security {
@@ -109,6 +112,7 @@ impl<'a> Side<'a> {
             revoked: &flags.client_crl_file,
             allowed_hosts: &flags.client_cert_allowed_hostname,
             allowed_names: &flags.client_cert_allowed_cn,
+            is_proxy: flags.proxy != ProxyMode::Off,
         }
     }
 
@@ -125,6 +129,7 @@ impl<'a> Side<'a> {
             revoked: &flags.peer_crl_file,
             allowed_hosts: &flags.peer_cert_allowed_hostname,
             allowed_names: &flags.peer_cert_allowed_cn,
+            is_proxy: flags.proxy != ProxyMode::Off,
         }
     }
 
@@ -215,15 +220,24 @@ impl<'a> Side<'a> {
 /// Adds a note for each listener without TLS, for which the TLS flags have no effect.
 fn note_plain(settings: &ServerSettings, has_identity: bool, side: &Side, notes: &mut Vec<Note>) {
     let field = if side.prefix.is_empty() { "client-url" } else { "peer-url" };
+    let has_tls = side.urls.iter().any(|url| url.scheme().is_tls());
     for url in side.urls.iter().filter(|url| !url.scheme().is_tls()) {
-        let mut note = |message| notes.push(Note::warn(message).with(field, url.as_str()));
+        let mut note = |is_advice, message| {
+            notes.push(Note { is_advice, ..Note::warn(message) }.with(field, url.as_str()));
+        };
         if has_identity {
             note(
+                has_tls || side.is_proxy,
                 "scheme is HTTP while key and cert files are present; ignoring key and cert files",
             );
         }
-        if settings.client_cert_auth {
+        if settings.client_cert_auth || (settings.trusted_ca.is_some() && !side.is_proxy) {
+            // A plain listener for local tools is common. Any other one defeats the certificates.
+            let is_local = url.scheme().is_unix()
+                || url.host() == "localhost"
+                || url.host().parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
             note(
+                has_tls && is_local,
                 "scheme is HTTP while --client-cert-auth is enabled; ignoring client cert auth for \
                  this URL",
             );

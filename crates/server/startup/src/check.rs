@@ -1,6 +1,6 @@
 //! Finds out whether a start would fail, without starting and without writing anything.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -84,8 +84,8 @@ fn overlap(left: SocketAddr, right: SocketAddr) -> bool {
         && (is_any || left.ip() == right.ip())
 }
 
-/// Checks how the process finds its cluster. Returns a warning if the error may not prevent the
-/// next start: the directory of `owner` already has data, or a name may resolve later.
+/// Checks how the process finds its cluster. Returns a warning if the error does not prevent the
+/// next start, because the directory of `owner` already has data.
 ///
 /// # Errors
 /// Why a start would fail.
@@ -93,9 +93,7 @@ pub fn check_cluster(
     config: &Config,
     owner: Option<DataOwner>,
 ) -> Result<Option<String>, StartError> {
-    let (mut system, mut has_unknown_name) = (system_resolver(Duration::ZERO), false);
-    let resolve =
-        &mut |host: &str, port| system(host, port).inspect_err(|_| has_unknown_name = true);
+    let resolve = &mut system_resolver(Duration::ZERO);
     // Clients of discovery services need a runtime to be created, but it never runs.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
@@ -105,15 +103,12 @@ pub fn check_cluster(
         crate::dial::connector(&config.proxy.tls)?;
         (check_proxy(config), owner.is_some())
     } else {
-        let has_log = match std::fs::read_dir(config.wal_path()) {
-            Ok(mut files) => files.next().is_some(),
-            Err(error) => error.kind() == ErrorKind::PermissionDenied,
-        };
+        let has_log = std::fs::read_dir(config.wal_path()).is_ok_and(|mut it| it.next().is_some());
         (check_member(config, resolve), has_log)
     };
     match checked {
         Ok(()) => Ok(None),
-        Err(error) if has_data || has_unknown_name => {
+        Err(error) if has_data => {
             Ok(Some(format!("a first start would fail: {}", types::with_causes(&error))))
         }
         Err(error) => Err(error),

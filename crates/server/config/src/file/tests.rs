@@ -51,7 +51,10 @@ fn yaml_anchors_duplicate_keys_and_number_formats_are_parsed() {
             "peer-transport-security: {client-cert-auth: y}\npeer-transport-security: {}",
             "peer-client-cert-auth=true [peer-transport-security] [2]",
         ),
-        ("cert-file: c", "[cert-file] [1] [client-transport-security.cert-file]"),
+        (
+            "cert-file: c",
+            "[cert-file] [1] [`cert-file` indented under `client-transport-security:`]",
+        ),
         (
             "client-transport-security: &t {key-file: k}\npeer-transport-security: {<<: *t}",
             "key-file=k peer-key-file=k",

@@ -1,4 +1,4 @@
-//! Files of variables, as systemd and shells read them.
+//! Files of variables for `--config-file`, which may be written for systemd or for a shell.
 
 use super::{LineError, Setting};
 use crate::flags::{self, Flag};

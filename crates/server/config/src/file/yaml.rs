@@ -86,6 +86,30 @@ pub fn nested_key(flag: &str) -> Option<&'static str> {
     NESTED.iter().find(|row| row.1 == flag).map(|row| row.0)
 }
 
+/// Returns the key that was probably meant by one that is misplaced, or spelled like a flag or a
+/// variable.
+pub(super) fn intended_key(unknown: &str) -> Option<&'static str> {
+    let unknown = unknown.replace('_', "-");
+    let (block, name) = unknown.rsplit_once('.').unwrap_or(("", &unknown));
+    let name = name.trim_start_matches('-').trim_start_matches("etcd-");
+
+    // Most keys of the peers' block have flags with the prefix `peer-`.
+    let for_peers = find(&format!("peer-{name}")).filter(|_| block.starts_with("peer"));
+    match for_peers.or_else(|| find(name)) {
+        Some(flag) if ["config-file", "version"].contains(&flag.name) => None,
+        Some(flag) => nested_key(flag.name).or(Some(flag.name)),
+        None => NESTED.iter().map(|row| row.0).find(|key| key.rsplit('.').next() == Some(name)),
+    }
+}
+
+/// Says where a key belongs, given its whole path.
+pub(crate) fn describe_key(key: &str) -> String {
+    match key.rsplit_once('.') {
+        Some((block, name)) => format!("`{name}` indented under `{block}:`"),
+        None => format!("`{key}` at the top level"),
+    }
+}
+
 /// Returns the settings in the order in which a later one overrides an earlier one.
 pub(super) fn settings(text: &str, notes: &mut Vec<Note>) -> Result<Vec<Setting>, LineError> {
     let (root, further) = tree::parse(text).map_err(|error| blame_missing_blank(text, error))?;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use e2e::{Etcd, Exit, Finished, Program, Sandbox, Spec, TIMEOUT, http};
 
-/// A configuration file. In its text, `HOST` stands for its address and `DIR` for its directory.
+/// A configuration file. In its text, `HOST` stands for its address and `DIR/` for its directory.
 struct File {
     sandbox: Sandbox,
     path: PathBuf,
@@ -24,8 +24,8 @@ impl File {
     }
 
     fn write(&self, text: &str) {
-        let directory = self.sandbox.directory.path().to_string_lossy();
-        let text = text.replace("HOST", &self.host.to_string()).replace("DIR", &directory);
+        let directory = format!("{}/", self.sandbox.directory.path().display());
+        let text = text.replace("HOST", &self.host.to_string()).replace("DIR/", &directory);
         std::fs::write(&self.path, text).expect("write");
     }
 
@@ -63,15 +63,22 @@ fn a_file_that_the_server_rejects_fails_the_check() {
         ),
         ("proxy: 'on'\ninitial-cluster: a=HOST", "URL scheme must be"),
         ("proxy: 'on'\nclient-transport-security: {trusted-ca-file: DIR/no}", "/no"),
-        ("peer-transport-security: {cert-file: DIR/etcd.yml, key-file: DIR/etcd.yml}", "PEM"),
+        (
+            "listen-peer-urls: https://HOST:2380\npeer-transport-security: {cert-file: DIR/etcd.yml, key-file: DIR/etcd.yml}",
+            "PEM",
+        ),
         ("listen-metrics-urls: http://HOST:2380", "need the same address"),
         ("listen-metrics-urls: unix://DIR/no/socket", "correct listen-metrics-urls"),
         ("data-dir: DIR/etcd.yml", "cannot write to data-dir"),
         ("wal-dir: DIR/etcd.yml/wal", "cannot write to wal-dir"),
         ("log-outputs: [DIR/no/log]", "cannot write to log-outputs"),
-        ("log-outputs: [DIR]", "cannot write to log-outputs"),
+        ("log-outputs: [DIR/]", "cannot write to log-outputs"),
+        ("audit-log: DIR/", "cannot write to audit-log"),
     ] {
-        let file = File::new(&format!("{GOOD}{bad}\n"));
+        // The check would stop at a repeated key.
+        let key = bad.split(':').next().expect("a key");
+        let good: String = GOOD.split_inclusive('\n').filter(|it| !it.starts_with(key)).collect();
+        let file = File::new(&format!("{good}{bad}\n"));
         let checked = file.run("check-config");
         assert!(!file.sandbox.directory.join("data").exists(), "{bad}");
         if checked.exit != Exit::Code(1) || !checked.stderr.contains(cause) {
@@ -107,6 +114,92 @@ fn errors_name_their_line_and_a_remedy() {
     }
 }
 
+/// Returns the cases that pass the check, or fail without the expected message.
+fn not_refused(good: &str, cases: &[(&str, &str)]) -> Vec<String> {
+    let refusal = |(bad, expected): &(&str, &str)| {
+        let checked = File::new(&format!("{bad}\n{good}")).run("check-config");
+        let is_refused = checked.exit == Exit::Code(1) && checked.stderr.contains(expected);
+        (!is_refused).then(|| format!("{bad}: {:?} {}", checked.exit, checked.stderr))
+    };
+    cases.iter().filter_map(refusal).collect()
+}
+
+#[test]
+fn a_setting_that_the_member_would_ignore_fails_the_check() {
+    let cases = [
+        (
+            "client-cert-auth: true",
+            "`client-cert-auth` indented under `client-transport-security:`",
+        ),
+        (
+            "cert-file: c\nlisten-metrics-urls: https://HOST:2381",
+            r#"line 1: unknown key in the configuration file; ignoring it key="cert-file""#,
+        ),
+        (
+            "listen-metrics-urls: https://HOST:2381",
+            "--cert-file is `cert-file` indented under `client-transport-security:`",
+        ),
+        (
+            "peer-transport-security:\n  peer-key-file: k",
+            "`key-file` indented under `peer-transport-security:`",
+        ),
+        ("client-transport-security:\n  client-crl-file: c", "`client-crl-file` at the top level"),
+        ("client-transport-security:\n  trusted-ca-file: c", "ignoring client cert auth"),
+        ("wal_dir: w", "`wal-dir` at the top level"),
+        ("nmae: b", "line 1: unknown key"),
+        ("name: b", "line 2: duplicate key"),
+        ("max-wals: 3\n---", "extra document"),
+        ("wal-dir: '${DISK}'", "placeholder"),
+        ("enable-pprof: true", "line 1: setting has no effect"),
+        ("metrics: extended", "expected basic or extensive"),
+        ("auto-compaction-mode: revision", "without --auto-compaction-retention"),
+        ("log-output: stdout\nlog-outputs: stderr", "its older name is given too"),
+    ];
+    assert_eq!(not_refused(GOOD, &cases), [""; 0]);
+}
+
+const VARIABLES: &str = "ETCD_NAME=a\nETCD_LISTEN_PEER_URLS=\"http://HOST:2380\"\n";
+
+#[test]
+fn a_variable_that_would_not_reach_the_member_under_systemd_fails_the_check() {
+    let cases = [
+        ("ETCD_DATA_DIR=DIR/data # fast disk", "line 1: ETCD_DATA_DIR: systemd makes a comment"),
+        ("export ETCD_DATA_DIR=DIR/data", "line 1: systemd drops a line that begins with `export`"),
+        ("\u{feff}ETCD_DATA_DIR=DIR/data", "byte order mark"),
+        ("etcd_data_dir=DIR/data", "write ETCD_DATA_DIR"),
+        ("ETCD_DATADIR=DIR/data", "does not read the variable ETCD_DATADIR"),
+        ("ETCD_NAME=b", "line 2: ETCD_NAME overrides line 1"),
+        ("ETCD_LISTEN_CLIENT_URLS=http://HOST:2379", "--advertise-client-urls is required"),
+        ("DAEMON_ARGS=--name=b", "ETCD_NAME contradicts a flag in DAEMON_ARGS"),
+        ("DAEMON_ARGS=--nmae=b", "line 1: DAEMON_ARGS: flag provided but not defined"),
+        ("DAEMON_ARGS=\"--config-file DIR/other\"", "the server ignores listen-peer-urls, name"),
+        ("ETCD_ARCHIVE_URL=s3://backups/prod\nAWS_ENDPOINT_URL='not a URL'", "the S3 endpoint"),
+    ];
+    assert_eq!(not_refused(VARIABLES, &cases), [""; 0]);
+}
+
+#[test]
+fn the_files_of_the_unit_are_checked_together() {
+    let check = |files: [&File; 2]| {
+        let mut command = Spec::new(Program::Ours).command();
+        command.arg("check-config").args(files.map(|file| &file.path));
+        e2e::etcdctl::run(command, "", TIMEOUT)
+    };
+    let first = File::new(&format!("{VARIABLES}ETCD_DATA_DIR=DIR/data\nGOMAXPROCS=2\n"));
+    let second = File::new("ETCD_NAME='b'\nDAEMON_ARGS=\"--max-wals 3 \\\n  --pre-vote=false\"\n");
+    let checked = check([&first, &second]);
+    assert_eq!((checked.exit, &*checked.stderr), (Exit::Code(0), ""));
+    for setting in [r#"--name="b""#, r#"--max-wals="3""#, r#"--pre-vote="false""#] {
+        assert!(checked.stdout.contains(setting), "{checked:?}");
+    }
+
+    // The packages' files, with the line that names a YAML file switched on.
+    let yaml = File::new(&format!("{GOOD}nmae: b\n"));
+    first.write(include_str!("../../../../../../packaging/etcd.conf"));
+    second.write(&format!("DAEMON_ARGS=\"--config-file {}\"\n", yaml.path.display()));
+    assert!(check([&first, &second]).stderr.contains("etcd.yml, line 6: unknown key"));
+}
+
 #[test]
 fn a_file_that_sets_nothing_does_not_pass() {
     for text in ["", "# name: a\n", "{}", "nmae: a\n"] {
@@ -120,9 +213,13 @@ fn a_file_that_sets_nothing_does_not_pass() {
 fn the_file_of_a_running_member_passes_with_its_warnings() {
     let text = format!(
         "{GOOD}quota-backend-bytes: 8.589934592e+09\ncors: https://page.test:443\n\
-         auto-compaction-mode: revision\nauto-compaction-retention: 1h\n"
+         experimental-compaction-batch-limit: 500\n"
     );
-    let file = File::new(&text);
+    // What the check refuses does not stop a member.
+    let file = File::new(&format!(
+        "{text}auto-compaction-mode: revision\nauto-compaction-retention: 1h\n\
+         client-cert-auth: true\nname: a\n"
+    ));
     let server = file.start();
     assert!(server.log().contains(r#""quota-backend-bytes":8589934592"#));
     assert!(server.log().contains("may never compact"));
@@ -136,6 +233,7 @@ fn the_file_of_a_running_member_passes_with_its_warnings() {
     // Only a first start reads `initial-cluster`.
     file.write(&format!("{text}initial-cluster: b=http://HOST:2380\n"));
     let checked = file.run("check-config");
+    assert!(checked.stderr.contains("flag has a newer name"), "{checked:?}");
     assert!(checked.stderr.contains("warning: a first start would fail"), "{checked:?}");
     assert_eq!(checked.exit, Exit::Code(0));
 }

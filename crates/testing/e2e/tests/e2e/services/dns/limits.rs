@@ -111,7 +111,7 @@ fn check_config_validates_the_dns_settings() {
         ("listen-dns: [HOST:53, HOST:54]\ndns-zones: [a.lan, b.lan]", true, r#"="a.lan,b.lan""#),
         ("listen-dns: HOST:2380", false, "HOST:2380 in listen-dns need the same address"),
         ("listen-dns: HOST:53\ndns-zones: my_zone!", false, "it contains '!'"),
-        ("dns-prefix: /dns", true, "no effect without --listen-dns"),
+        ("dns-prefix: /dns", false, "no effect without --listen-dns"),
     ] {
         let [lines, expected] =
             [&format!("listen-peer-urls: http://HOST:2380\n{lines}\n"), expected]
