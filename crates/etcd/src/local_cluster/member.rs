@@ -125,6 +125,8 @@ fn command(member: &MemberAddress, all: &[MemberAddress], directory: &Path) -> i
     let mut data_dir = OsString::from("--data-dir=");
     data_dir.push(directory.join(format!("{}.etcd", member.name)));
     command.arg(data_dir).env_remove("ETCD_DATA_DIR");
+    // A file would replace all these flags, and start the member that it describes.
+    command.env_remove("ETCD_CONFIG_FILE");
     let cluster: Vec<String> =
         all.iter().map(|member| format!("{}={}", member.name, member.peer_url())).collect();
     for (flag, value) in [

@@ -66,7 +66,9 @@ fn is_running(process: Pid) -> bool {
 
 #[test]
 fn one_command_starts_three_members() {
-    let workspace = Workspace::new("local-cluster");
+    let mut workspace = Workspace::new("local-cluster");
+    // The file of this machine's own member must not replace the flags of the new ones.
+    workspace.shell.export("ETCD_CONFIG_FILE", "missing.yml");
     let host = workspace.host;
     let mut cluster = workspace.start(&format!("--host {host}"));
     let urls = format!("http://{host}:2379,http://{host}:22379,http://{host}:32379");
