@@ -89,3 +89,29 @@ fn invalid_files_are_refused_with_their_cause() {
     }
     assert!(!sandbox.directory.join("default.etcd").exists());
 }
+
+#[test]
+fn the_unit_starts_no_empty_member_beside_the_data_of_debians_package() {
+    let unit = include_str!("../../../../../../packaging/etcd.service").replace("\\\n", " ");
+    let guard = unit.lines().find_map(|line| line.strip_prefix("ExecStartPre=")).expect("a guard");
+    for (directories, (name, value), starts) in [
+        (&[][..], ("ETCD_NAME", "a"), true),
+        (&["default/member"], ("DAEMON_ARGS", ""), false),
+        (&["default/member", "b.etcd"], ("ETCD_NAME", "a"), false),
+        (&["default/member", "a.etcd"], ("ETCD_NAME", "a"), true),
+        (&["default/member"], ("ETCD_DATA_DIR", "/data"), true),
+        (&["default/member"], ("DAEMON_ARGS", "--config-file /etc/etcd/etcd.yaml"), true),
+    ] {
+        let sandbox = Sandbox::new("unit");
+        for directory in directories {
+            std::fs::create_dir_all(sandbox.directory.join(directory)).expect("a directory");
+        }
+
+        let mut command = std::process::Command::new("/bin/sh");
+        command.arg("-c").arg(guard.replace("$$", "$")).current_dir(sandbox.directory.path());
+        command.env_clear().env(name, value);
+        let done = e2e::etcdctl::run(command, "", TIMEOUT);
+        assert_eq!(done.exit == Exit::Code(0), starts, "{directories:?} {name}: {done:?}");
+        assert_eq!(done.stderr.contains("set ETCD_DATA_DIR"), !starts, "{done:?}");
+    }
+}
