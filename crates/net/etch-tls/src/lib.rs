@@ -17,6 +17,7 @@ mod key_blocks;
 mod pem;
 mod reload;
 mod revocable;
+mod revoked;
 mod self_signed;
 mod server;
 mod verify;

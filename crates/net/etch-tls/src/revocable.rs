@@ -15,8 +15,8 @@ use tokio_rustls::server::TlsStream as ServerStream;
 
 use crate::error::TlsError;
 use crate::reload::Watched;
+use crate::revoked::{Revoked, Serial};
 use crate::server::watch_revoked;
-use crate::verify::Revoked;
 use crate::x509::Certificate;
 
 /// How often open connections are checked against the CRL file.
@@ -30,7 +30,7 @@ pub struct Revocations {
 
 struct Connection {
     name: String,
-    serials: Vec<Vec<u8>>,
+    serials: Vec<Serial>,
     permits: Permits,
 }
 
@@ -94,10 +94,11 @@ impl Revocations {
         );
         let (read_permit, read) = oneshot::channel();
         let (write_permit, write) = oneshot::channel();
-        if !chain.iter().any(|it| self.list.value().contains(&it.serial)) {
+        let serials: Vec<Serial> = chain.iter().map(Serial::of).collect();
+        if !serials.iter().any(|serial| self.list.value().contains(serial)) {
             self.connections.lock().unwrap_or_else(PoisonError::into_inner).push(Connection {
                 name: chain.first().map(|it| it.common_name.clone()).unwrap_or_default(),
-                serials: chain.into_iter().map(|it| it.serial).collect(),
+                serials,
                 permits: Permits { write: write_permit, _read: read_permit },
             });
         }

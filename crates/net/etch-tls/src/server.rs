@@ -22,8 +22,9 @@ use crate::error::TlsError;
 use crate::files;
 use crate::reload::Watched;
 use crate::revocable::{Revocable, Revocations};
+use crate::revoked::Revoked;
 use crate::suites::{self, Version};
-use crate::verify::{ClientVerifier, Revoked, Signatures, revoked};
+use crate::verify::{ClientVerifier, Signatures};
 use crate::x509::{Certificate, is_host};
 
 /// TLS settings of a server.
@@ -193,7 +194,7 @@ fn trust(
 
 pub(crate) fn watch_revoked(path: PathBuf) -> Result<Arc<Watched<Revoked>>, TlsError> {
     let paths = vec![path.clone()];
-    Ok(Arc::new(Watched::new(paths, move || revoked(&path))?))
+    Ok(Arc::new(Watched::new(paths, move || Revoked::read(&path))?))
 }
 
 fn hosts(names: &[String]) -> Result<Vec<String>, TlsError> {

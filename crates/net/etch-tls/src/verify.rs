@@ -3,25 +3,18 @@
 
 use std::fmt;
 use std::net::Ipv4Addr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{
-    CertificateDer, CertificateRevocationListDer, ServerName, SubjectPublicKeyInfoDer, UnixTime,
-};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use crate::error::TlsError;
-use crate::files;
 use crate::reload::Watched;
-use crate::x509::{
-    Authorities, Certificate, Presented, Purpose, VerifyError, check_host, revoked_serials,
-};
+use crate::revoked::{Revoked, Serial};
+use crate::x509::{Authorities, Certificate, Presented, Purpose, VerifyError, check_host};
 
 /// The error for a client whose name is not on the list. rustls answers it with the alert `bad
 /// certificate`, as Go does.
@@ -56,25 +49,6 @@ impl From<VerifyError> for Error {
             },
         })
     }
-}
-
-/// Serial numbers of revoked certificates, without leading zeros. As in etcd, their issuer is
-/// ignored.
-pub(crate) type Revoked = std::collections::BTreeSet<Vec<u8>>;
-
-/// Reads a revocation list in PEM or DER format.
-pub(crate) fn revoked(path: &Path) -> Result<Revoked, TlsError> {
-    let bytes = files::read(path)?;
-    // rustls accepts only one PEM label, and no byte order mark or tabs.
-    let text = String::from_utf8_lossy(&bytes).replace(['\u{feff}', '\t'], "");
-    let text = text.replace("BEGIN CRL", "BEGIN X509 CRL").replace("END CRL", "END X509 CRL");
-    let mut lists = CertificateRevocationListDer::pem_slice_iter(text.as_bytes());
-    let pem = lists.next().and_then(Result::ok);
-    if lists.next().is_some() {
-        tracing::warn!(path = %path.display(), "only the first CRL in this file is used, as in etcd");
-    }
-    let serials = revoked_serials(pem.as_deref().unwrap_or(&bytes));
-    serials.map(Revoked::from_iter).ok_or_else(|| TlsError::BadRevocations(path.to_owned()))
 }
 
 /// Verifies client certificates.
@@ -114,7 +88,7 @@ impl ClientVerifier {
         let chain = self.authorities.verify(&presented, Purpose::Client, seconds(now))?;
         let Presented { leaf, others } = &presented;
         if let Some(revoked) = self.revoked.as_ref().map(|list| list.value())
-            && others.iter().chain([leaf]).any(|it| revoked.contains(&it.serial))
+            && others.iter().chain([leaf]).any(|it| revoked.contains(&Serial::of(it)))
         {
             return Err(CertificateError::Revoked.into());
         }

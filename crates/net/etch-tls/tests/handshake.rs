@@ -4,6 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use e2e::{Authority, Identity, TempDir};
 use rcgen::{
     CertificateParams, CertificateRevocationListParams, ExtendedKeyUsagePurpose, KeyIdMethod,
@@ -408,6 +410,44 @@ async fn client_certificates_that_are_revoked_or_for_disallowed_hosts_are_refuse
     std::fs::write(&file, "nothing").unwrap();
     assert_eq!(shake(&guarded, &five, HOST).await.0, names(&["five", "ours"]));
     assert_eq!(shake(&guarded, &six, HOST).await.0, said("transport: certificate revoked"));
+}
+
+#[tokio::test]
+async fn every_list_in_a_crl_file_revokes_the_certificates_of_its_issuer() {
+    let directory = TempDir::new("several-lists");
+    let [first, second] = ["first", "second"].map(|name| Authority::new(directory.path(), name));
+    let (bundle, file) = (directory.join("bundle.pem"), directory.join("crl"));
+    std::fs::write(&bundle, format!("{}{}", first.pem, second.pem)).unwrap();
+    let der = [(&first, 1), (&second, 2), (&first, 3)].map(|(authority, serial)| {
+        authority.write_crl(&file, serial);
+        std::fs::read(&file).unwrap()
+    });
+    let pem = der.each_ref().map(|list| {
+        format!("-----BEGIN X509 CRL-----\n{}\n-----END X509 CRL-----", STANDARD.encode(list))
+    });
+    let damaged = "\n-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
+
+    for content in
+        [pem.join("\n").into(), pem.concat().into(), pem.join(damaged).into(), der.concat()]
+    {
+        std::fs::write(&file, &content).unwrap();
+        let guarded = server(&first.server("server", &[HOST]), |settings| {
+            settings.trusted_ca = Some(bundle.clone());
+            settings.revoked = Some(file.clone());
+        });
+        for (authority, serial, is_revoked) in [
+            (&first, 1, true),
+            (&second, 2, true),
+            (&first, 3, true),
+            (&first, 2, false),
+            (&second, 1, false),
+        ] {
+            let number = SerialNumber::from_slice(&[serial]);
+            let identity = authority.issue("ann", &[], |it| it.serial_number = Some(number));
+            let (result, _) = shake(&guarded, &client(&first.ca, Some(&identity)), HOST).await;
+            assert_eq!(result.is_err(), is_revoked, "{serial} {result:?}");
+        }
+    }
 }
 
 #[tokio::test]

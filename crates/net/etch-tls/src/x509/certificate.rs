@@ -13,7 +13,7 @@ pub(crate) struct Certificate {
     /// The serial number, without leading zeros.
     pub(crate) serial: Vec<u8>,
     /// The DER-encoded issuer. Names are equal only if their bytes are.
-    pub(super) issuer: Vec<u8>,
+    pub(crate) issuer: Vec<u8>,
     pub(super) subject: Vec<u8>,
     /// The last common name of the subject; empty if it has none.
     pub(crate) common_name: String,

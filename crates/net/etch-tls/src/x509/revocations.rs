@@ -4,18 +4,28 @@
 
 use super::der::{BIT_STRING, INTEGER, NESTED_FIELD, Reader, SEQUENCE};
 
-/// Returns the serial numbers in a DER revocation list without leading zeros, or `None` if the list
-/// is malformed. As in etcd, its issuer, dates and signature are not verified.
+/// The content of one revocation list.
+pub struct RevocationList<'a> {
+    pub(crate) issuer: &'a [u8],
+    /// Without leading zeros.
+    pub(crate) serials: Vec<Vec<u8>>,
+    /// The bytes after the list.
+    pub(crate) rest: &'a [u8],
+}
+
+/// Parses the revocation list at the start of `der`, or returns `None` if it is malformed. As in
+/// etcd, its dates and signature are not verified.
 #[must_use]
-pub fn revoked_serials(der: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut outer = Reader(der).nested(SEQUENCE)?;
+pub fn revoked_serials(der: &[u8]) -> Option<RevocationList<'_>> {
+    let mut input = Reader(der);
+    let mut outer = input.nested(SEQUENCE)?;
     let mut fields = outer.nested(SEQUENCE)?;
     let _algorithm = outer.bytes(SEQUENCE)?;
     let _signature = outer.bytes(BIT_STRING)?;
 
     let _version = fields.optional(INTEGER)?;
     let _algorithm = fields.bytes(SEQUENCE)?;
-    let _issuer = fields.bytes(SEQUENCE)?;
+    let issuer = fields.is_at(SEQUENCE).then(|| fields.whole())??;
     let _this_update = fields.is_at_time().then(|| fields.any())??;
     if fields.is_at_time() {
         let _next_update = fields.any()?;
@@ -26,7 +36,7 @@ pub fn revoked_serials(der: &[u8]) -> Option<Vec<Vec<u8>>> {
     })?;
     let _extensions = fields.optional(NESTED_FIELD)?;
     // Entries that were not recognised must not pass for an empty list.
-    fields.is_empty().then_some(serials)
+    fields.is_empty().then_some(RevocationList { issuer, serials, rest: input.0 })
 }
 
 #[cfg(test)]
@@ -57,10 +67,10 @@ mod tests {
                 optional(8, b"\xa0\x02\x30\x00"),
             ]);
             let expected = if present & 4 == 0 { vec![] } else { vec![vec![7], vec![0x80]] };
-            assert_eq!(revoked_serials(&der), Some(expected), "{present:04b}");
+            assert_eq!(revoked_serials(&der).map(|it| it.serials), Some(expected), "{present:04b}");
             assert!((0..der.len()).all(|end| revoked_serials(&der[..end]).is_none()));
         }
-        assert_eq!(revoked_serials(&list(&[EMPTY, EMPTY, &entries])), None);
-        assert_eq!(revoked_serials(&list(&[EMPTY, EMPTY, TIME, b"\x05\x00", &entries])), None);
+        assert!(revoked_serials(&list(&[EMPTY, EMPTY, &entries])).is_none());
+        assert!(revoked_serials(&list(&[EMPTY, EMPTY, TIME, b"\x05\x00", &entries])).is_none());
     }
 }
