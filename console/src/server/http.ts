@@ -39,7 +39,7 @@ const STALE_LOGIN = /invalid auth token|user name is empty|revision of auth stor
 export const credentials = {
   v3: null as Login | null,
   v2: null as Login | null,
-  /** v2 accepts the token of v3's root, and may need it. */
+  /** v2 accepts the token of a root of both stores, and needs it while only v3 has auth. */
   sendsTokenToV2: false,
   get token(): string {
     return sessionStorage.getItem(TOKEN) ?? "";

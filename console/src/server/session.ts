@@ -169,7 +169,8 @@ async function load(): Promise<void> {
     credentials.v2 = null;
     [found, access] = await Promise.all([ask(), askAccess()]);
   }
-  credentials.sendsTokenToV2 = !found.v2?.is_auth_on || !!(found.v3.is_auth_on && found.v3.is_root);
+  const isRootOfBoth = found.v3.is_auth_on && found.v3.is_root && found.v2?.is_root;
+  credentials.sendsTokenToV2 = !found.v2?.is_auth_on || !!isRootOfBoth;
   const next: Session = {
     v3: rightsOf(found.v3, access.writes_v3),
     v2: found.v2 ? rightsOf(found.v2, access.writes_v2) : null,

@@ -40,8 +40,6 @@ for (const [store, user] of [
     await ui.go(`keys?store=${store}&key=/app/k`);
     await ui.type("v");
     await ui.save();
-    // v2 also accepts v3's root, who still has the old password.
-    if (store === "v2") await cluster.call("auth/user/changepw", { name: user, password: "other" });
     expect([await accepts("next"), await accepts(passwordOf(user))]).toEqual([true, false]);
   });
 }

@@ -40,12 +40,12 @@ impl Opening {
     fn remedy(self) -> &'static str {
         match self {
             Self::V3WithoutAuth => {
-                "enable v3 auth too: `ETCDCTL_API=3 etcdctl user add root`, then \
+                "enable v3 auth too, with the same password: `ETCDCTL_API=3 etcdctl user add root`, then \
                  `ETCDCTL_API=3 etcdctl auth enable`"
             }
             Self::V2WithoutAuth => {
                 "restart all members without --enable-v2=true (ETCD_ENABLE_V2), or enable v2 auth \
-                 too: `ETCDCTL_API=2 etcdctl --username root user add root`, then \
+                 too, with the same password: `ETCDCTL_API=2 etcdctl --username root user add root`, then \
                  `ETCDCTL_API=2 etcdctl --username root auth enable`"
             }
             Self::V2Guests | Self::V2GuestsOnGo => {

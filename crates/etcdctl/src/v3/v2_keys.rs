@@ -244,8 +244,8 @@ impl<'a> Pages<'a> {
         let prefix = path(prefix);
         if is_partly_refused(client, true, &prefix).await {
             let text = format!("permission denied for v2 keys under {}", escape(&prefix));
-            let remedy = "log in with --user as v3's root, or, while v3 auth is off, as a v2 user who \
-                          may read them all";
+            let remedy = "log in with --user as a v2 user who may read them all, or, while only v3 \
+                          auth is on, as v3's root";
             return Err(Stop::error(FAILED, text).with_hint(remedy));
         }
 

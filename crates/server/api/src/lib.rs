@@ -27,6 +27,7 @@ pub mod credentials;
 pub mod jwt;
 pub mod passwords;
 mod root_password;
+mod shared_roots;
 mod tokens;
 mod v2_admission;
 pub mod v2_users;

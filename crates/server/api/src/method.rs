@@ -37,7 +37,7 @@ pub(crate) enum Access {
     /// Any user, or anyone with `--auth-open-member-list`.
     MemberList,
     Root,
-    /// Like `Root`, but needs v2's role `root` while only v2 auth is on.
+    /// Like `Root`, but the client must be root in v2 too while v2 auth is on.
     HighestRoot,
 }
 

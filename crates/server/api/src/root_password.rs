@@ -41,14 +41,19 @@ impl Api {
         users::enable(&mut call(), pb::AuthEnableRequest {}).await.map(drop)
     }
 
-    /// Compares a password with the hash that this member has for `root`.
+    /// Compares the file's password with the hash that this member has for `root`. If they match,
+    /// that password is the operator's, and so is good for v2 too.
     ///
     /// # Errors
     /// Auth is off, `root` was created without a password, or too many checks are waiting.
     pub async fn is_root_password(&self, password: &str) -> std::result::Result<bool, EtcdError> {
         let hash = self.handle().with_machine(|it| it.auth().password_hash(auth::ROOT)).await?;
-        let hash = String::from_utf8_lossy(&hash).into_owned();
-        Ok(self.passwords.check(None, auth::ROOT, Some(hash), password.into()).await?)
+        let text = String::from_utf8_lossy(&hash).into_owned();
+        let is_right = self.passwords.check(None, auth::ROOT, Some(text), password.into()).await?;
+        if is_right {
+            self.shared_roots.trust_file(hash);
+        }
+        Ok(is_right)
     }
 
     /// Proposes the entry that `root` would to change its own password. Auth stays on throughout.
@@ -61,6 +66,10 @@ impl Api {
             password: password.to_owned(),
             ..Default::default()
         };
-        users::change_password(&mut users::call_as_root(self, None).await?, change).await.map(drop)
+        users::change_password(&mut users::call_as_root(self, None).await?, change).await?;
+
+        // The new hash is now the one to trust in v2.
+        self.is_root_password(password).await?;
+        Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! What v3 auth requires of a client of the v2 store, before v2's own permissions apply.
 //!
-//! Invariants: enabling auth in one API leaves no way in through the other. v3's `root` may do
-//!             everything in v2, but v2's `root` has no rights in v3.
+//! Invariants: enabling auth in one API gives nobody new rights in the other. v3's `root` may do
+//!             everything in v2 while v2 auth is off, or if `shared_roots` accepts its password.
+//!             v2's `root` has no rights in v3.
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use v2auth::KeyAccess;
 use crate::call::{Call, Caller, V2Access};
 use crate::dispatch::Api;
 use crate::error::{Error, Result};
+use crate::shared_roots::is_root_in_v2;
 use crate::v2_users;
 
 /// What a v2 request does.
@@ -59,13 +61,15 @@ impl V2Admission {
         self.call.handle().auth_revision().is_some()
     }
 
-    /// Returns whether the client has v3's role `root`, and so needs no v2 permissions. Like an open
+    /// Returns whether the client acts as v3's root, and so needs no v2 permissions. Like an open
     /// stream, a repeated check outlives the client's token.
     ///
     /// # Errors
     /// Those of a login and of a call that needs this role.
     pub async fn check(&mut self) -> Result<bool> {
-        let is_still_root = self.is_root && self.call.still_may(|may| may.root()).is_ok();
+        let is_still_root = self.is_root
+            && self.call.still_may(|may| may.root()).is_ok()
+            && is_root_in_v2(&self.call).await;
         self.is_root = self.applies() && (is_still_root || self.identify().await?);
         Ok(self.is_root)
     }
@@ -83,9 +87,9 @@ impl V2Admission {
         let user = v2_users::identify(call).await?;
         if !user.as_ref().is_some_and(v2auth::User::is_root) && claims_root(call) {
             match require_root(call).await {
-                Ok(()) => return Ok(true),
+                Ok(()) if is_root_in_v2(call).await => return Ok(true),
                 Err(error) if user.is_none() => return Err(error),
-                Err(_) => {}
+                Ok(()) | Err(_) => {}
             }
         }
         if user.is_none() && !is_open && refuses_strangers(call).await {
@@ -129,11 +133,10 @@ async fn require_root(call: &mut Call) -> Result<()> {
     Ok(call.authorize(|may| may.root()).await?)
 }
 
-/// Requires v3's role `root`, or that of v2 while only v2 auth is on.
+/// Requires that the client is root in each API whose auth is on.
 pub(crate) async fn require_highest_root(call: &mut Call) -> Result<()> {
     call.authorize(|may| may.root()).await?;
-    if call.checks.user().is_none()
-        && call.handle().is_v2_auth_on()
+    if !is_root_in_v2(call).await
         && !v2_users::identify(call).await?.is_some_and(|user| user.is_root())
     {
         return Err(Error::new(GrpcCode::PermissionDenied, grpc_text::SNAPSHOT_NEEDS_V2_ROOT));

@@ -13,8 +13,8 @@ use types::EtcdError;
 
 use crate::call::Call;
 use crate::error::Result;
-use crate::reply;
 use crate::tokens::TokenIssuer;
+use crate::{reply, shared_roots};
 
 /// Number of random letters in a simple token.
 const SECRET_LETTERS: usize = 16;
@@ -35,6 +35,8 @@ pub(crate) async fn authenticate(
     call.handle().linearize().await?;
     loop {
         let checked = verify_password(call, &name, password.as_bytes()).await?;
+        shared_roots::compare(call, &name, password.as_bytes(), &checked.hash).await?;
+
         // bcrypt is slow, and a JWT with the earlier auth revision could be outdated already.
         let verified = stored_hash(call, &name).await?;
         let token = match &call.api.options.tokens {

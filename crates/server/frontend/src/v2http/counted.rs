@@ -64,11 +64,13 @@ impl Drop for Counted<'_> {
         // The name comes from the request, and its password may be wrong.
         let is_refused = status == Some(StatusCode::UNAUTHORIZED) && !self.author.is_certificate;
         let target = self.uri.path_and_query().map_or(0, |target| target.as_str().len());
+        // The readers of these counts are authorized by v3 alone.
+        let key = path.strip_prefix("/v2/keys").filter(|_| !self.api.handle().is_v2_auth_on());
         self.api.load.count(&Traffic {
             user: if is_refused { "" } else { self.author.name },
             address: self.author.address,
             method: &self.method,
-            key: path.strip_prefix("/v2/keys").unwrap_or_default().as_bytes(),
+            key: key.unwrap_or_default().as_bytes(),
             requests: 1,
             received_bytes: u64::from(self.body_bytes) + target as u64,
             sent_bytes: self.reply.map_or(0, |(_, bytes)| bytes),

@@ -124,14 +124,16 @@ fn refusal(handle: &Handle, action: V2Action, error: &api::Error) -> V2Error {
         return V2Error::new(V2Code::RaftInternal, error.to_string(), 0);
     }
     let remedy = match action {
-        V2Action::ChangeMembers => " to change the membership",
+        V2Action::ChangeMembers => "v3 user with role root to change the membership",
         _ if handle.is_v2_auth_on() => {
-            " or as a v2 user; guests are refused until write access to /* is revoked from their role"
+            "v2 user; guests are refused until write access to /* is revoked from their role"
         }
-        V2Action::ChangeAuth => " to set up v2 auth",
-        V2Action::Use => ", or start with --enable-v2=true to open the v2 keys to everybody",
+        V2Action::ChangeAuth => "v3 user with role root to set up v2 auth",
+        V2Action::Use => {
+            "v3 user with role root, or start with --enable-v2=true to open the v2 keys to everybody"
+        }
     };
-    let cause = format!("v3 auth is on: authenticate as a v3 user with role root{remedy}");
+    let cause = format!("v3 auth is on: authenticate as a {remedy}");
     V2Error::new(V2Code::Unauthorized, cause, 0)
 }
 

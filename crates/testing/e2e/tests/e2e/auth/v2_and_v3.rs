@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use e2e::v3::json::expand;
-use e2e::{Client, Cluster, Operator, Program, TIMEOUT, http};
+use e2e::{Client, Cluster, Operator, Program, TIMEOUT, eventually, http};
 
 use super::refusal;
 
@@ -20,7 +20,7 @@ fn status(server: SocketAddr, login: &str, request: &str, body: &str) -> u16 {
 }
 
 #[test]
-fn the_v3_root_user_has_full_access_to_v2() {
+fn the_v3_root_user_has_full_access_to_v2_until_v2_auth_is_on() {
     for (is_open, options) in [(false, &[][..]), (true, &[("enable-v2", "true")])] {
         let cluster = Cluster::with_options("auth-two-apis", &[Program::Ours], options);
         let server = cluster.member(0).client();
@@ -30,7 +30,7 @@ fn the_v3_root_user_has_full_access_to_v2() {
         let check = |has_v2_auth: bool| {
             for login in ["", "ann:ann-password", V2_ROOT, V3_ROOT, token] {
                 let is_v3_root = login == V3_ROOT || login == token;
-                let is_root = is_v3_root || (has_v2_auth && login == V2_ROOT);
+                let is_root = if has_v2_auth { login == V2_ROOT } else { is_v3_root };
                 let may_use = is_root || (is_open && (login.is_empty() || !has_v2_auth));
                 for (request, is_permitted) in [
                     ("GET /v2/keys/", may_use),
@@ -50,7 +50,7 @@ fn the_v3_root_user_has_full_access_to_v2() {
                     );
                 }
             }
-            assert_eq!(refusal(&root.call("maintenance/snapshot", "{}")), None);
+            assert_eq!(refusal(&root.call("maintenance/snapshot", "{}")).is_some(), has_v2_auth);
         };
         check(false);
         let v2_root = r#"{"user":"root","password":"other"}"#;
@@ -68,6 +68,98 @@ fn the_v3_root_user_has_full_access_to_v2() {
             [200, 401]
         );
     }
+}
+
+/// Turns on v2 auth for a key that only `root:other` may read.
+fn close_v2(site: &mut Operator) {
+    site.ok("v2 set /k secret && v2 user add root:other && v2 auth enable");
+    site.ok("v2 -u root:other role remove guest");
+}
+
+/// Returns how many of the ways to v2's keys are open to a v3 user.
+fn ways_into_v2(server: SocketAddr, name: &str, password: &str) -> usize {
+    let login = format!(r#"{{"name":"{name}","password":"{password}"}}"#);
+    let mut client = Client::new(server);
+    client.token = client.ok("auth/authenticate", login)["token"].as_str().map(str::to_owned);
+    let token = client.token.as_deref().expect("a token");
+
+    let over_http = [
+        ("GET /v2/keys/k", ""),
+        ("GET /v2/auth/users", ""),
+        ("GET /console/api/v2/keys/k", ""),
+        ("POST /v3/etch/find", r#"{"v2":true}"#),
+    ];
+    let mut is_open = Vec::new();
+    for login in [token, &format!("{name}:{password}")] {
+        is_open
+            .extend(over_http.map(|(request, body)| status(server, login, request, body) == 200));
+    }
+    is_open.push(refusal(&client.call("maintenance/snapshot", "{}")).is_none());
+    is_open.into_iter().filter(|is_open| *is_open).count()
+}
+
+const ALL_WAYS: usize = 9;
+
+#[test]
+fn only_the_password_of_the_v2_root_makes_a_v3_root_the_root_of_both() {
+    let mut site = Operator::start("auth-no-way-up", 1, &[("bcrypt-cost", "4")]);
+    let server = site.cluster.member(0).client();
+    site.ok("etcdctl user add early:pw && etcdctl user grant-role early root");
+    close_v2(&mut site);
+
+    // A client without a password enables v3 auth.
+    site.ok("etcdctl user add root:mine && etcdctl auth enable");
+    assert_eq!(ways_into_v2(server, "root", "mine"), 0);
+    assert_eq!(ways_into_v2(server, "early", "pw"), 0);
+    site.fails("etcdctl --user root:mine snapshot save a.db", &["the same password in both APIs"]);
+
+    // The operator takes over. The other user remains a root of v3.
+    site.ok("echo other | etcdctl --user root:mine user passwd root --interactive=false");
+    assert_eq!(ways_into_v2(server, "root", "other"), ALL_WAYS);
+    assert_eq!(ways_into_v2(server, "early", "pw"), 0);
+    site.ok("etcdctl --user root:other snapshot save b.db");
+
+    site.ok("etcdctl --user root:other auth disable");
+    site.ok("echo mine | etcdctl user passwd root --interactive=false && etcdctl auth enable");
+    assert_eq!(ways_into_v2(server, "root", "mine"), 0);
+
+    // Whoever controls a member can always get in.
+    let file = site.cluster.directory().join("password");
+    std::fs::write(&file, "from-file").expect("write");
+    let file = file.to_string_lossy();
+    site.restart(|spec| spec.set("root-password-file", file).set("root-password-reset", "true"));
+    assert_eq!(ways_into_v2(server, "root", "from-file"), ALL_WAYS);
+    assert_eq!(ways_into_v2(server, "early", "pw"), 0);
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn a_v3_root_that_a_go_member_has_admitted_has_no_rights_in_v2() {
+    let options = [("enable-v2", "true"), ("bcrypt-cost", "4")];
+    let programs = [Program::GoEtcd34, Program::Ours];
+    let mut site = Operator::of(Cluster::with_options("auth-via-go", &programs, &options));
+    close_v2(&mut site);
+    drop(site.cluster.connect(0).enable_auth());
+    assert_eq!(ways_into_v2(site.cluster.member(1).client(), "root", "root-password"), 0);
+}
+
+#[test]
+fn top_shows_no_v2_key_names_while_v2_auth_is_on() {
+    let mut site = Operator::start("auth-top", 1, &[("bcrypt-cost", "4")]);
+    close_v2(&mut site);
+    let server = site.cluster.member(0).client();
+    let encoded = |name| expand(&format!("`{name}`"));
+    let top = eventually("a counted request", TIMEOUT, || {
+        std::thread::scope(|scope| {
+            let request = r#"{"duration_ms":100,"depth":3}"#;
+            let top = scope.spawn(move || Client::new(server).ok("etch/top", request).to_string());
+            while !top.is_finished() {
+                assert_eq!(status(server, V2_ROOT, "GET /v2/keys/hidden/name", ""), 404);
+            }
+            top.join().ok().filter(|top| top.contains(&encoded("v2 GET")))
+        })
+    });
+    assert!(!top.contains(&encoded("/hidden/")), "{top}");
 }
 
 #[test]
