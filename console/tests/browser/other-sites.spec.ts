@@ -97,6 +97,58 @@ test("no write gets through the console, neither across sites nor by DNS rebindi
   ]);
 });
 
+/** Returns what a page can read with each combination of headers that it may choose. */
+function tryToRead(page: Page, api: string): Promise<string[]> {
+  return page.evaluate(async (api) => {
+    const disguise = { "accept-language": "", "user-agent": "curl", "x-forwarded-for": "a" };
+    const attempts: [string, RequestInit][] = [
+      ["v2/keys/", {}],
+      ["v2/keys/", { referrerPolicy: "no-referrer" }],
+      ["v2/keys/", { referrerPolicy: "no-referrer", headers: disguise }],
+      ["v3/maintenance/snapshot", { method: "POST", referrerPolicy: "no-referrer" }],
+      ["debug/vars", { referrerPolicy: "no-referrer" }],
+    ];
+    const read = [];
+    for (const [path, init] of attempts) {
+      const response = await fetch(`${api}/${path}`, init).catch(() => null);
+      if (response?.ok) read.push(path);
+    }
+    return read;
+  }, api);
+}
+
+test("by default, pages can neither read nor write over loopback until --cors admits them", async ({
+  page,
+  site,
+  startCluster,
+}) => {
+  const cluster = await startCluster(1, [], "127.0.0.1");
+  const rebound = cluster.url.replace("127.0.0.1", "rebound.test");
+  for (const [url, api] of [
+    [site, cluster.url],
+    [site.replace("other.test", "localhost"), cluster.url],
+    // The refusal is a page of that origin, and stands for the other site's page.
+    [`${rebound}/version`, rebound],
+  ] as const) {
+    await page.goto(url);
+    expect(await tryToRead(page, api), url).toEqual([]);
+    await tryToWrite(page, api);
+  }
+
+  // A sandboxed frame has the origin `null`.
+  await page.goto(site);
+  await page.setContent('<iframe sandbox="allow-scripts" srcdoc="<body>"></iframe>');
+  const put = (url: string) => fetch(url, { method: "POST", mode: "no-cors" }).then(() => true);
+  expect(await page.frames()[1]?.evaluate(put, `${cluster.url}/v2/keys/k`)).toBe(true);
+  expect(await cluster.pair("/k")).toBeUndefined();
+  expect((await cluster.v2<{ node: object }>("GET", "keys/")).node).not.toHaveProperty("nodes");
+
+  await cluster.members[0].restart("--cors=*");
+  expect(await tryToRead(page, cluster.url)).toContain("v3/maintenance/snapshot");
+  await tryToWrite(page, cluster.url);
+  expect(await cluster.pair("/k")).toMatchObject({ value: Buffer.from("foreign") });
+});
+
 test("with --cors and --host-whitelist, no write gets through the other paths either", async ({
   ui,
   site,

@@ -56,6 +56,24 @@ test("a visitor through a proxy on loopback is not local", async ({ ui, access, 
   expect(await cluster.pair("/k")).toBeUndefined();
 });
 
+test("a proxy's own pages reach the APIs: with TLS at once, without it by --console-hosts", async ({
+  page,
+  access,
+  startCluster,
+}) => {
+  const cluster = await startCluster(1);
+  const statusAt = async (scheme: "http" | "https", more = "") => {
+    const { url } = await access.nginx(scheme, `location / { proxy_pass ${cluster.url}; ${more} }`);
+    await page.goto(`${url}/version`);
+    return page.evaluate((put) => fetch("/v3/kv/put", put).then((it) => it.status), PUT);
+  };
+  expect(await statusAt("https")).toBe(200);
+  expect(await statusAt("https", "proxy_set_header Host $host;")).toBe(200);
+  expect(await statusAt("http")).toBe(403);
+  await cluster.members[0].restart("--console-hosts=proxy.test");
+  expect(await statusAt("http")).toBe(200);
+});
+
 test("without TLS, the advice leads from a bare proxy_pass to a large write", async ({
   ui,
   access,

@@ -29,6 +29,7 @@ pub mod reply;
 mod request_hook;
 mod slots;
 mod target;
+mod web_pages;
 
 pub use authority::host_name;
 pub use client_stream::ClientStream;
@@ -42,3 +43,4 @@ pub use server::{
     ResponseFuture, Upgrade, serve_connection,
 };
 pub use slots::{Busy, ConnectionSlot, ConnectionSlots};
+pub use web_pages::WebPages;

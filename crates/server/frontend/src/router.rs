@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, Request, Response, StatusCode, Version, header};
+use ::http::{HeaderMap, Method, Request, Response, StatusCode, Version, header};
 use api::audit::Audited;
 use api::{Caller, Subjects, V2Access};
 use bytes::Bytes;
@@ -341,7 +341,34 @@ impl Router {
         let reply = self.startup.as_ref()?.reply(&self.context, self.scope, parts)?;
         let is_plain = matches!(self.security, Security::Plain);
         let refusal = self.context.access.refusal(parts).filter(|_| is_plain);
-        Some(refusal.unwrap_or(reply))
+        Some(refusal.or_else(|| self.foreign_page_refusal(parts)).unwrap_or(reply))
+    }
+
+    /// Refuses a request from another site's page, unless a login protects what it asks for.
+    fn foreign_page_refusal(&self, parts: &Parts) -> Option<Reply> {
+        let path = parts.uri.path();
+        let has_v3_auth = self.handle.auth_revision().is_some();
+        let is_protected = if !is_v2(path) {
+            // The console has stricter rules of its own, but other sites may link to it.
+            has_v3_auth || console::has_path(path)
+        } else if self.handle.is_v2_auth_on() {
+            // Without credentials the page would be a guest. A preflight never has any.
+            parts.method == Method::OPTIONS
+                || parts.headers.get(header::AUTHORIZATION).is_some_and(|value| !value.is_empty())
+        } else {
+            has_v3_auth && self.context.v2_needs_v3_root
+        };
+        if is_protected {
+            return None;
+        }
+
+        let is_plain = matches!(self.security, Security::Plain);
+        let text = self.context.access.pages.refusal(parts, self.remote, is_plain)?;
+        let mut refusal = reply::error(StatusCode::FORBIDDEN, text);
+        if parts.method == Method::HEAD {
+            refusal.body_mut().clear();
+        }
+        Some(refusal)
     }
 
     async fn serve_plain(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
@@ -372,7 +399,8 @@ impl Router {
             consolepage::confine(reply.headers_mut());
             return reply;
         }
-        if let Some(refusal) = self.context.access.foreign_write_refusal(&parts) {
+        let refusal = self.context.access.foreign_write_refusal(&parts);
+        if let Some(refusal) = refusal.or_else(|| self.foreign_page_refusal(&parts)) {
             return refusal.map(ReplyBody::from);
         }
         let origin = parts.headers.get(header::ORIGIN).cloned();
@@ -426,7 +454,7 @@ impl Router {
         body: DrainedBody<RequestBody>,
     ) -> Response<ReplyBody> {
         let path = parts.uri.path();
-        if path == "/v2" || path.starts_with("/v2/") {
+        if is_v2(path) {
             return v2http::respond(
                 &self.grpc,
                 &self.context,
@@ -532,6 +560,10 @@ impl Handler for Router {
             Err(refusal) => Routed::Other(Box::pin(async { Ok(refusal.map(ReplyBody::Grpc)) })),
         }
     }
+}
+
+fn is_v2(path: &str) -> bool {
+    path == "/v2" || path.starts_with("/v2/")
 }
 
 fn is_grpc(headers: &HeaderMap) -> bool {

@@ -10,6 +10,7 @@ use diagnosis::{WAITING_PATH, Waiting};
 use frontend::Scope;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
+use httpserver::WebPages;
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -209,6 +210,13 @@ async fn serve(stream: Box<dyn Stream>, is_http2: bool, respond: Responder) {
     let service = service_fn(move |request: Request<Incoming>| {
         let ((head, body), respond) = (request.into_parts(), respond.clone());
         async move {
+            // Only a hello has a body that takes effect, and no web page may send one.
+            if head.uri.path() == hello::HELLO_PATH && WebPages::default().is_foreign(&head, true) {
+                let mut refusal = Response::new(Full::default());
+                *refusal.status_mut() = StatusCode::FORBIDDEN;
+                return Ok(refusal);
+            }
+
             let body = Limited::new(body, hello::HELLO_MAX_BYTES).collect().await;
             let reply = respond(head.uri.path(), &body.map(|it| it.to_bytes()).unwrap_or_default());
             let mut response = Response::new(Full::new(reply.body));

@@ -1,5 +1,6 @@
 //! Converts the checked settings to those of the member and of its client port.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -9,6 +10,7 @@ use config::{ClusterState, Config, EndpointUrl, QuotaAlarm};
 use disk::Disk;
 use frontend::grpc::GrpcOptions;
 use frontend::{ConsoleDns, ConsoleOptions, Limits};
+use httpserver::WebPages;
 use osdisk::OsDisk;
 use runtime::{
     ArchiveOptions, ArchivePace, CompactionBudget, HistoryLimits, LeaseCheckpoints, Options, Paths,
@@ -148,7 +150,23 @@ fn seed() -> u64 {
     nanos ^ (u64::from(std::process::id()) << 32)
 }
 
-pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
+/// Returns the origins that `--cors` lists, or `None` if it restricts none.
+pub(crate) fn listed_origins(config: &Config) -> Option<BTreeSet<String>> {
+    config.flags.cors.as_ref()?.0.clone()
+}
+
+pub(crate) fn web_pages(config: &Config) -> WebPages {
+    let origins = listed_origins(config);
+    WebPages {
+        admits_all: config.flags.cors.is_some() && origins.is_none(),
+        origins: origins.unwrap_or_default(),
+        hosts: config.flags.console_hosts.iter().map(|host| host.to_ascii_lowercase()).collect(),
+        own_names: own_names(config),
+    }
+}
+
+/// Returns the host names that the operator has given this member, in lower case.
+fn own_names(config: &Config) -> BTreeSet<String> {
     let urls = config.flags.advertise_client_urls.iter().chain(&config.flags.listen_console_urls);
     let listed = config
         .flags
@@ -158,13 +176,16 @@ pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
         .flatten()
         .chain(&config.flags.console_hosts)
         .map(String::as_str);
-    let names = urls.map(EndpointUrl::host).chain(listed).map(str::to_ascii_lowercase);
+    urls.map(EndpointUrl::host).chain(listed).map(str::to_ascii_lowercase).collect()
+}
+
+pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
     let dns = config.dns.clone();
     let dns =
         dns.map(|it| ConsoleDns { addresses: it.addresses, prefix: it.prefix, zones: it.zones });
     ConsoleOptions {
         writes: config.flags.console_write,
-        host_names: names.collect(),
+        host_names: own_names(config),
         dns,
         needs_certificates: config.needs_client_certificates(),
         label: config.console_label.clone(),

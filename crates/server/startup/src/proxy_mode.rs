@@ -24,6 +24,7 @@ use crate::bootstrap;
 use crate::clients::{self, ACCEPT_BACKOFF, Listener};
 use crate::dial::Dialer;
 use crate::error::StartError;
+use crate::member_options::{listed_origins, web_pages};
 use crate::ports::ClientPort;
 use crate::ready::notify_ready;
 use crate::run::Exit;
@@ -56,7 +57,8 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
     let proxy = Proxy::start(Setup {
         requests_max: clients_max,
         settings: config.proxy.clone(),
-        origins: config.flags.cors.0.clone(),
+        origins: listed_origins(config),
+        pages: web_pages(config),
         peer_urls,
         file,
         clients: Arc::clone(&dialer) as Arc<dyn Connector>,

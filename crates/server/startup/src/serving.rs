@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use crate::automatic::Automatic;
 use crate::clients::Clients;
 use crate::error::StartError;
-use crate::member_options::{console_options, grpc_options};
+use crate::member_options::{console_options, grpc_options, listed_origins, web_pages};
 use crate::ports::ClientPort;
 use crate::{dns_port, ready, renewal, waiting};
 
@@ -190,7 +190,8 @@ pub(crate) fn router_of(
     context.console = config.flags.enable_console.then(|| console_options(config));
     context.access = Access {
         hosts: config.flags.host_whitelist.0.clone(),
-        origins: config.flags.cors.0.clone(),
+        origins: listed_origins(config),
+        pages: web_pages(config),
     };
     context.client_cert_auth =
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);

@@ -14,7 +14,7 @@ use config::{ProxyMode, ProxySettings};
 use http::{Method, Request, StatusCode, Version, header};
 use http_body_util::Either;
 use httpserver::{
-    ConnectionSlot, DrainedBody, Handler, PendingRequest, RequestBody, ResponseFuture,
+    ConnectionSlot, DrainedBody, Handler, PendingRequest, RequestBody, ResponseFuture, WebPages,
 };
 use peers::Connector;
 use peers::client::Client;
@@ -41,6 +41,8 @@ pub struct Setup {
     pub settings: ProxySettings,
     /// `--cors`; `None` allows all origins.
     pub origins: Option<BTreeSet<String>>,
+    /// The pages that may send requests over loopback.
+    pub pages: WebPages,
     /// Peer URLs of the members, from the flags, discovery or the file.
     pub peer_urls: Vec<String>,
     /// The file that stores the peer URLs of the members.
@@ -94,7 +96,12 @@ impl Proxy {
         let proxy_id = forward::new_proxy_id();
         let forwarder = Forwarder { endpoints, upstream, bodies, metrics, requests, proxy_id };
         let is_readonly = settings.mode == ProxyMode::Readonly;
-        let front = Arc::new(Frontend { forwarder, is_readonly, origins: setup.origins });
+        let front = Arc::new(Frontend {
+            forwarder,
+            is_readonly,
+            origins: setup.origins,
+            pages: setup.pages,
+        });
         Self { front, _following: following }
     }
 
@@ -182,12 +189,20 @@ struct Frontend {
     forwarder: Forwarder,
     is_readonly: bool,
     origins: Origins,
+    pages: WebPages,
 }
 
 impl Frontend {
     async fn respond(&self, request: Request<RequestBody>, client: Option<SocketAddr>) -> Reply {
         let (parts, body) = request.into_parts();
         let body = DrainedBody::new(body, &parts.headers);
+
+        // Members on other machines cannot tell that a request has come over loopback. The proxy
+        // does not know whether their auth is on.
+        if let Some(text) = self.pages.refusal(&parts, client, true) {
+            return reply::text(StatusCode::FORBIDDEN, format!("{text}\n"));
+        }
+
         if parts.uri.path() == "/metrics" {
             return self.metrics();
         }

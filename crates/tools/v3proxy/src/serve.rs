@@ -114,7 +114,9 @@ impl Handler for Client {
     ) -> ResponseFuture<Reply> {
         self.is_used.store(true, Ordering::Relaxed);
         let kind = request.headers().get(http::header::CONTENT_TYPE);
+        // A web page can send this content type, but only over HTTP/1 unless there is TLS.
         let is_grpc = self.port.has_grpc
+            && request.version() == http::Version::HTTP_2
             && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
         let (proxy, remote) = (Arc::clone(&self.port.proxy), self.remote);
         Box::pin(async move {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
+use httpserver::WebPages;
 use hyper::body::Incoming;
 
 use super::reply::{self, Reply};
@@ -21,6 +22,13 @@ const JSON: &str = "application/json";
 
 /// Responds to one request.
 pub(crate) async fn respond(transport: Transport, request: Request<Incoming>) -> Reply {
+    // Without TLS, a web page could otherwise pose as a member. Users and roles do not apply here.
+    let (parts, body) = request.into_parts();
+    if WebPages::default().is_foreign(&parts, true) {
+        return reply::error(StatusCode::FORBIDDEN, "etch: the peer port serves no web pages");
+    }
+
+    let request = Request::from_parts(parts, body);
     let path = request.uri().path();
     match path {
         "/raft" => raft::pipeline(&transport, request).await,

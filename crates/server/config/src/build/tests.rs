@@ -325,7 +325,7 @@ fn host_whitelist_and_cors_accept_a_list_or_a_wildcard() {
         let list = |set: Option<std::collections::BTreeSet<String>>| {
             set.map(|set| set.into_iter().collect::<Vec<_>>().join(" "))
         };
-        (list(config.flags.host_whitelist.0), list(config.flags.cors.0))
+        (list(config.flags.host_whitelist.0), list(config.flags.cors.and_then(|given| given.0)))
     };
     assert_eq!(allowed(""), (None, None));
     assert_eq!(allowed("--host-whitelist=* --cors=*"), (None, None));

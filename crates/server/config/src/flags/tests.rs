@@ -8,8 +8,10 @@ fn names_are_unique_and_defaults_parse() {
     for flag in all() {
         assert!(seen.insert(flag.name), "{} twice", flag.name);
         assert!(flag.is_default(flag.default), "{}", flag.name);
-        let may_be_blank =
-            matches!(flag.name, "console-write" | "data-dir" | "enable-v2" | "initial-cluster");
+        let may_be_blank = matches!(
+            flag.name,
+            "console-write" | "cors" | "data-dir" | "enable-v2" | "initial-cluster"
+        );
         assert!(may_be_blank || flag.check(flag.default).is_ok(), "default of {}", flag.name);
         if let Status::OldNameOf(newer) = flag.status {
             let newer = find(newer).expect("newer name in the table");

@@ -109,7 +109,10 @@ value!(Urls, Kind::Urls, |text| match text {
     "" => Some(Vec::new()),
     _ => EndpointUrl::parse_list(text).ok(),
 });
-value!(Origins, Kind::Origins, |text| origins::parse(text).ok().map(Self));
+value!(Option<Origins>, Kind::Origins, |text| match text {
+    "" => Some(None),
+    _ => origins::parse(text).ok().map(Origins).map(Some),
+});
 value!(Hosts, Kind::Text, |text| {
     let hosts = BTreeSet::parse(text)?;
     Some(Self((!hosts.contains(origins::ANY)).then_some(hosts)))

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use ::http::request::Parts;
 use ::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use httpserver::reply::{self, CORS, Reply};
-use httpserver::{authority_of, is_from_other_origin};
+use httpserver::{WebPages, authority_of, is_from_other_origin};
 
 /// Headers that only a proxy adds.
 const PROXY_HEADERS: [&str; 7] = [
@@ -27,6 +27,8 @@ pub struct Access {
     pub hosts: Option<BTreeSet<String>>,
     /// Origins from which browsers may send requests, or `None` for any.
     pub origins: Option<BTreeSet<String>>,
+    /// The pages that may send requests over loopback without a login.
+    pub pages: WebPages,
 }
 
 impl Access {
@@ -115,7 +117,7 @@ mod tests {
     }
 
     fn refused(hosts: &[&str], host: &str) -> bool {
-        let access = Access { hosts: set(hosts), origins: None };
+        let access = Access { hosts: set(hosts), ..Access::default() };
         let request = Request::builder().uri("/version").header("host", host).body(()).unwrap();
         access.refusal(&request.into_parts().0).is_some()
     }
@@ -146,7 +148,7 @@ mod tests {
 
     #[test]
     fn cors_headers_name_allowed_origins_only() {
-        let access = Access { hosts: None, origins: set(&["http://a:1"]) };
+        let access = Access { origins: set(&["http://a:1"]), ..Access::default() };
         let responded = |origin: Option<&'static str>| {
             let mut headers = HeaderMap::new();
             reply::add_cors(&mut headers);

@@ -283,6 +283,7 @@ pub(crate) async fn start_with(
         requests_max: 10,
         settings,
         origins: origin.map(|origin| [origin.to_owned()].into()),
+        pages: httpserver::WebPages { admits_all: true, ..Default::default() },
         peer_urls: vec!["http://a:2".to_owned()],
         file: ClusterFile::below(directory.path()).unwrap(),
         clients: Arc::new(Network(Arc::clone(cluster))),

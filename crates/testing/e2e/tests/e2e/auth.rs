@@ -11,6 +11,7 @@ mod tokens;
 mod v2_and_v3;
 #[cfg(feature = "slow")]
 mod v2_bypass;
+mod web_pages;
 
 e2e::scripts!(V3: jwt, permissions, users);
 e2e::scripts!(V3, ours only: revocation);

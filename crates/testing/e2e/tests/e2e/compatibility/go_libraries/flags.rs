@@ -135,6 +135,7 @@ fn cases(flag: &'static Flag, directory: &TempDir) -> Vec<Case> {
 fn is_documented(label: &str) -> bool {
     let is_only_our_key = ["raft-", "client-crl-file", "peer-crl-file"];
     label.contains("= in a file")
+        || label == "cors= as a variable"
         || (label.contains("in a file") && is_only_our_key.iter().any(|it| label.starts_with(it)))
         || label.ends_with(",http://[::1]:1 then http://[::1]:1")
         || label.ends_with(",http://a:1 then http://a:1")
