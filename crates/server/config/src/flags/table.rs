@@ -123,7 +123,8 @@ flags! {
     /// Time to wait for the reply to a ping before the connection is closed.
     pub(crate) grpc_keepalive_timeout: Option<Duration> = "20s", Clients;
     /// Origins (URLs) whose web pages may send requests, separated by commas (* allows all).
-    pub cors: Origins = "*", Clients;
+    /// Default: all, except over loopback while auth is off.
+    pub cors: Option<Origins> = "", Clients;
     /// Host names accepted in HTTP requests without TLS, separated by commas (* allows all).
     pub host_whitelist: Hosts = "*", Clients;
     /// Interval of progress notifications for idle watches (0 means 10m; at least 100ms).
@@ -133,7 +134,8 @@ flags! {
     /// Allow changes through the console. Default: for signed-in users, and without auth for
     /// browsers on this machine.
     pub console_write: Option<bool> = "", Clients;
-    /// Further host names at which the console opens without auth, such as a reverse proxy's.
+    /// Further host names at which the console and the HTTP APIs open in a browser without auth,
+    /// such as a reverse proxy's.
     pub console_hosts: Vec<String> = "", Clients;
     /// Cluster name that the console shows.
     pub(crate) console_name: String = "", Clients;
