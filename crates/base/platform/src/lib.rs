@@ -51,7 +51,9 @@ pub enum Disposition {
     Caught,
     /// It blocks the signal or waits for signals, so it may accept it without a handler.
     Blocked,
-    /// It ignores the signal, or the default action applies.
+    /// It ignores the signal.
+    Ignored,
+    /// The default action applies.
     Unhandled,
 }
 

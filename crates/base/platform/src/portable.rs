@@ -8,13 +8,14 @@ use std::fs::File;
 use std::io::{self, ErrorKind::Unsupported};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 pub use alarm::Alarm;
 use disk::WriteProfile;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, getpid, getppid};
+use nix::unistd::{Pid, getpgrp, getpid, getppid, tcgetpgrp};
 
 use crate::{Advice, Disposition, Transport, Usage, cpu_time};
 
@@ -152,10 +153,23 @@ pub fn terminate_with_parent() -> io::Result<()> {
 /// Leaves orphans to PID 1.
 pub fn adopt_orphans() {}
 
-/// Returns `None`: POSIX has no call for the children of a process.
+/// Asks `pgrep`, because POSIX has no call for the children of a process.
 #[must_use]
-pub fn children(_process: Pid) -> Option<Vec<Pid>> {
-    None
+pub fn children(process: Pid) -> Option<Vec<Pid>> {
+    let mut command = Command::new("/usr/bin/pgrep");
+    command.args(["-P", &process.to_string()]).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut pgrep = command.spawn().ok()?;
+    let ids = pgrep.stdout.take().map(io::read_to_string);
+    // This fails if another thread reaps all children.
+    let _ = pgrep.wait();
+
+    Some(ids?.ok()?.lines().filter_map(|id| id.parse().ok().map(Pid::from_raw)).collect())
+}
+
+/// Assumes so while this process is in the foreground: POSIX does not mark a terminal's signals.
+#[must_use]
+pub fn is_from_terminal(_signal: &nix::libc::siginfo_t) -> bool {
+    File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp()))
 }
 
 /// Returns `None`: POSIX has no call for the signal handlers of another process.

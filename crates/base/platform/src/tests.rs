@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::os::fd::AsFd;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::signal::{SigSet, Signal, raise};
+use nix::unistd::Pid;
 
 use crate::posix::{cpu_time, is_any_pending, is_ignored, is_in_group};
 
@@ -57,6 +59,15 @@ macro_rules! contract {
                 let waiter = std::thread::spawn(|| wait_for_cpu_time(10 * SHORT));
                 while !waiter.is_finished() {}
                 assert!(cpu_time() - before >= 5 * SHORT);
+            }
+
+            #[test]
+            fn children_lists_a_running_child() {
+                let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+                let id = Pid::from_raw(child.id().cast_signed());
+                assert!(children(Pid::this()).unwrap().contains(&id));
+                assert_eq!(children(id), Some(Vec::new()));
+                child.wait().unwrap();
             }
 
             #[test]

@@ -9,7 +9,8 @@ use cli::{Call, Command, Flag, Kind, Stop};
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::{Election, Error, RangeResponse, Session as Lease};
 
-use super::lock::Tenure;
+use super::lock::{End, Tenure};
+use super::service::signals::{Addressee, Signals};
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
 
 /// TTL of a session without a command, in seconds, as in Go's etcdctl. If this program cannot renew
@@ -25,6 +26,7 @@ const FLAGS: &[Flag] = &[
     )
     .or("10"),
     super::lock::KILL_FLAG,
+    super::lock::KILL_TIMEOUT_FLAG,
 ];
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -37,8 +39,8 @@ pub(crate) const COMMAND: Command = Command::new(
 .with_details(
     "Waits until it is the leader, prints its key and proposal, and leads until interrupted. With\n\
      a command, runs it instead, resigns when it exits, and exits with its exit code. The command\n\
-     gets the variables ETCD_LOCK_KEY and ETCD_LOCK_REV. If the lease cannot be renewed, it gets\n\
-     SIGTERM before the lease can expire.",
+     gets the variables ETCD_LOCK_KEY and ETCD_LOCK_REV. After a signal, and before the lease can\n\
+     expire, the command and its descendants are stopped first.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -62,15 +64,16 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     let ttl = if command.is_empty() { TTL_SECONDS } else { call.flags.number("ttl") };
     session::run(call, async |session: Session| {
-        let mut ended = session::interrupted()?;
         if is_listener {
+            let mut ended = session::interrupted()?;
             return tokio::select! {
                 stopped = listen(&session) => stopped,
                 _ = ended.wait() => Ok(()),
             };
         }
+        let mut signals = Signals::catch(Addressee::OwnProcess)?;
         let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
-        let led = lead(&session, &lease, command, &mut ended).await;
+        let led = lead(&session, &lease, command, &mut signals).await;
         super::lock::close(lease, led).await
     })
 }
@@ -93,18 +96,19 @@ async fn listen(session: &Session) -> Result<(), Stop> {
     observed.await.map_err(|Stopped(stop)| stop)
 }
 
+/// Returns when the caller should revoke the lease, which ends the leadership.
 async fn lead(
     session: &Session,
     lease: &Lease,
     command: &[OsString],
-    ended: &mut session::Interrupted,
-) -> Result<(), Stop> {
+    signals: &mut Signals,
+) -> Result<End, Stop> {
     let name = session.call.arg(0);
     let election = tokio::select! {
         election = Election::campaign(lease, &name, session.call.bytes(1)) => {
             election.map_err(|error| super::lock::not_won(error, lease, EXPIRED))?
         }
-        _ = ended.wait() => return Err(Stop::error(FAILED, "context canceled")),
+        _ = signals.next_stop(drop) => return Err(Stop::error(FAILED, "context canceled")),
     };
     let request = RangeRequest { key: election.key().to_vec().into(), ..RangeRequest::default() };
     let response = session.client.range(request).await.map_err(failed)?;
@@ -118,14 +122,14 @@ async fn lead(
             lease,
             key: election.key(),
             revision: election.token(),
-            kills: session.call.flags.is("kill"),
+            kill_timeout: session.call.flags.time("kill-timeout").unwrap_or_default(),
         };
-        // The caller revokes the lease, which ends the leadership.
-        return turn.run(command, election.lost(), ended).await;
+        turn.run(command, election.lost(), signals).await?;
+        return Ok(End::Succeeded);
     }
     session.show(&response)?;
     tokio::select! {
-        _ = ended.wait() => election.resign().await.map_err(failed),
+        _ = signals.next_stop(drop) => Ok(End::Interrupted),
         () = lease.expired() => Err(Stop::error(FAILED, EXPIRED)),
     }
 }

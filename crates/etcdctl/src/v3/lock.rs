@@ -5,15 +5,16 @@
 mod command;
 mod timeout;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Flag, Kind, Stop};
 use etch_client::etcdserverpb::RangeRequest;
-use etch_client::{Error, Lock, Session as Lease};
+use etch_client::{Error, ErrorKind, Lock, Session as Lease};
 use futures_util::FutureExt as _;
 
+use super::service::signals::{Addressee, Signals};
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
-pub(super) use command::{KILL_FLAG, Tenure};
+pub(super) use command::{KILL_FLAG, KILL_TIMEOUT_FLAG, Tenure};
 
 const FLAGS: &[Flag] = &[
     Flag::number(
@@ -22,6 +23,7 @@ const FLAGS: &[Flag] = &[
     )
     .or("10"),
     KILL_FLAG,
+    KILL_TIMEOUT_FLAG,
     Flag::new(
         &["timeout"],
         Kind::Time,
@@ -39,7 +41,8 @@ pub(crate) const COMMAND: Command = Command::new(
 .with_details(
     "Prints its key when it has the lock, and releases the lock on Ctrl-C. With a command, runs\n\
      it instead and exits with its exit code. The command gets the variables ETCD_LOCK_KEY and\n\
-     ETCD_LOCK_REV. If the lease cannot be renewed, it gets SIGTERM before the lease can expire.",
+     ETCD_LOCK_REV. After a signal, and before the lease can expire, the command and its\n\
+     descendants are stopped first.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -48,28 +51,50 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
     session::run(call, async |session: Session| {
-        let mut ended = session::interrupted()?;
+        let mut signals = Signals::catch(Addressee::OwnProcess)?;
         let ttl = session.call.flags.number("ttl");
         let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
         let name = session.call.arg(0);
         let lock = tokio::select! {
             lock = Lock::acquire(&lease, &name) => lock.map_err(|it| not_won(it, &lease, LOST)),
             stop = timeout::expire(&session, &name, lease.lease()) => Err(stop),
-            _ = ended.wait() => Err(Stop::error(FAILED, "context canceled")),
+            _ = signals.next_stop(drop) => Err(Stop::error(FAILED, "context canceled")),
         };
-        let held = async { hold(&session, &lease, lock?, &mut ended).await }.await;
+        let held = async { hold(&session, &lease, lock?, &mut signals).await }.await;
         close(lease, held).await
     })
 }
 
+/// Why a lock or leadership is given up, if nothing has failed.
+pub(super) enum End {
+    /// There is no command, and a signal has arrived.
+    Interrupted,
+    /// The command has exited with 0 in time.
+    Succeeded,
+}
+
 /// Revokes the lease, which deletes the key. An earlier failure takes precedence.
-pub(super) async fn close(lease: Lease, result: Result<(), Stop>) -> Result<(), Stop> {
-    if result.is_ok() {
-        return lease.close().await.map_err(failed);
-    }
+pub(super) async fn close(lease: Lease, result: Result<End, Stop>) -> Result<(), Stop> {
     // After its deadline, the lease is about to expire anyway.
-    let _ = tokio::time::timeout_at((lease.deadline() + CLOSE_TIME).into(), lease.close()).await;
-    result
+    let deadline = lease.deadline();
+    let closed = tokio::time::timeout_at((deadline + CLOSE_TIME).into(), lease.close()).await;
+    let closed = closed.unwrap_or(Err(Error::DeadlineExceeded { last: None }));
+
+    match (result?, closed) {
+        (_, Ok(())) => Ok(()),
+        (End::Interrupted, Err(error)) => Err(failed(error)),
+        // The lease cannot have expired yet, so somebody revoked it while the command ran.
+        (End::Succeeded, Err(error))
+            if error.kind() == ErrorKind::LeaseNotFound && Instant::now() < deadline =>
+        {
+            Err(Stop::error(FAILED, "session expired"))
+        }
+        // A failure would make the caller run the command a second time.
+        (End::Succeeded, Err(error)) => {
+            cli::note(&format!("the command has succeeded; its lease is left to expire: {error}"));
+            Ok(())
+        }
+    }
 }
 
 /// How long after a lease's deadline a revocation is given up.
@@ -84,12 +109,13 @@ pub(super) fn not_won(error: Error, lease: &Lease, deleted: &str) -> Stop {
     }
 }
 
+/// Returns when the caller should revoke the lease, which releases the lock.
 async fn hold(
     session: &Session,
     lease: &Lease,
     lock: Lock<'_>,
-    ended: &mut session::Interrupted,
-) -> Result<(), Stop> {
+    signals: &mut Signals,
+) -> Result<End, Stop> {
     let request = RangeRequest { key: lock.key().to_vec().into(), ..RangeRequest::default() };
     let response = session.client.range(request).await.map_err(failed)?;
     if response.kvs.is_empty() {
@@ -101,16 +127,16 @@ async fn hold(
             lease,
             key: lock.key(),
             revision: lock.token(),
-            kills: session.call.flags.is("kill"),
+            kill_timeout: session.call.flags.time("kill-timeout").unwrap_or_default(),
         };
-        // The caller revokes the lease, which releases the lock.
-        return turn.run(&session.call.arguments[1..], lock.lost(), ended).await;
+        turn.run(&session.call.arguments[1..], lock.lost(), signals).await?;
+        return Ok(End::Succeeded);
     }
     if lease.expired().now_or_never().is_none() {
         session.show(&response)?;
     }
     tokio::select! {
-        _ = ended.wait() => lock.release().await.map_err(failed),
+        _ = signals.next_stop(drop) => Ok(End::Interrupted),
         () = lease.expired() => Err(Stop::error(FAILED, "session expired")),
     }
 }

@@ -11,7 +11,7 @@ mod register;
 mod registration;
 mod run;
 mod settings;
-mod signals;
+pub(super) mod signals;
 
 use cli::Command;
 

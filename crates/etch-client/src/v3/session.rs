@@ -4,16 +4,26 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep_until};
 
 use super::client::Client;
 use super::contender::Contenders;
 use super::deadline::Deadline;
 use super::error::Error;
+use super::error_kind::ErrorKind;
 use super::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use super::keep_alive::{Confirmed, KeepAlive};
 use crate::debug::debug_only;
 use crate::owned_task::OwnedTask;
+
+/// How long a revocation may lack a response before another one is sent.
+const RESEND_INTERVAL: Duration = Duration::from_secs(1);
+/// Backoff after a member has failed to revoke the lease.
+const BACKOFF: Duration = Duration::from_millis(100);
+/// Maximum number of revocations in flight. A further one waits for one of them to fail.
+const REVOCATIONS_MAX: usize = 16;
 
 /// A lease and the task that renews it. If this is dropped, the lease expires after its TTL.
 pub struct Session {
@@ -92,26 +102,63 @@ impl Session {
         self.deadline.passed().await;
     }
 
-    /// Revokes the lease. This deletes all keys that belong to it. Once polled, the request
-    /// continues for up to one TTL even if this is cancelled.
+    /// Revokes the lease. This deletes all keys that belong to it. The request is repeated if a
+    /// member or the leader fails. Once polled, it continues for up to one TTL even if this is
+    /// cancelled or times out.
     ///
     /// # Errors
-    /// Fails if the cluster does not execute the request. The lease then expires after its TTL.
+    /// Fails if the lease was gone already, if the cluster refuses the request, or if no member
+    /// responds in time. The lease then expires after its TTL.
     pub async fn close(self) -> Result<(), Error> {
+        let was_alive = self.deadline.check().is_ok();
         self.deadline.set(Instant::now());
+
+        let client = self.client.clone();
         let (mut sender, result) = tokio::sync::oneshot::channel();
         tokio::spawn(async move {
             let is_moot = async {
                 sender.closed().await;
                 tokio::time::sleep(self.ttl).await;
             };
-            let revoke = self.client.lease_revoke(LeaseRevokeRequest { id: self.lease });
             tokio::select! {
-                revoked = revoke => drop(sender.send(revoked.map(drop))),
+                revoked = revoke(&self.client, self.lease, was_alive) => drop(sender.send(revoked)),
                 () = is_moot => {}
             }
         });
-        result.await.unwrap_or(Err(Error::SessionExpired))
+        let result = client.in_time(result).await.ok_or_else(|| client.timed_out(None))?;
+        result.unwrap_or(Err(Error::SessionExpired))
+    }
+}
+
+/// Sends revocations until one has an outcome. Unlike other writes, this one can be repeated,
+/// because nobody grants the ID again. An overdue one is not given up: the path may just be slow.
+async fn revoke(client: &Client, id: i64, was_alive: bool) -> Result<(), Error> {
+    let mut in_flight = FuturesUnordered::new();
+    let mut sent = 0;
+    let mut send_at = Instant::now();
+    loop {
+        if send_at <= Instant::now() && in_flight.len() < REVOCATIONS_MAX {
+            in_flight.push(client.lease_revoke(LeaseRevokeRequest { id }));
+            sent += 1;
+            send_at = Instant::now() + RESEND_INTERVAL;
+        }
+        let has_room = in_flight.len() < REVOCATIONS_MAX;
+        let error = tokio::select! {
+            Some(result) = in_flight.next() => match result {
+                Ok(_) => return Ok(()),
+                Err(error) => error,
+            },
+            () = sleep_until(send_at), if has_room => continue,
+        };
+
+        // Another of our requests has revoked the lease, and its response is lost or late.
+        if error.kind() == ErrorKind::LeaseNotFound && was_alive && sent > 1 {
+            return Ok(());
+        }
+        if !error.is_passing_for_read() && !matches!(error, Error::DeadlineExceeded { .. }) {
+            return Err(error);
+        }
+        send_at = send_at.min(Instant::now() + BACKOFF);
     }
 }
 

@@ -1,8 +1,6 @@
 //! Stops a child if this process is killed, or is paused at the child's deadline.
 
-use std::io::{self, PipeReader, PipeWriter, Read as _, Write as _};
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
+use std::io::{self, PipeReader, PipeWriter, Write as _};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
@@ -11,17 +9,16 @@ use nix::unistd::Pid;
 
 use crate::process::{Process, Scope, shell};
 
-/// It reads two lines: the seconds until the deadline and its signal, if any; and the ID to kill, which
-/// is negative for a process group.
+/// It reads two lines: the seconds until the deadline and the mark, if any; and the ID to kill, if
+/// any, which is negative for a process group.
 const SCRIPT: &str = include_str!("guard.sh");
 
-/// When a guard stops a child, and how.
-#[derive(Clone, Copy, Debug)]
-pub enum Deadline {
-    /// SIGTERM for the child.
-    Terminate(Instant),
-    /// SIGKILL for the child and its descendants.
-    Kill(Instant),
+/// When a guard kills a job, and how it finds the job's orphans.
+#[derive(Clone, Copy)]
+pub(crate) struct Deadline<'a> {
+    pub(crate) time: Instant,
+    /// The name of an environment variable that only the job's processes have.
+    pub(crate) mark: &'a str,
 }
 
 /// A shell that sends SIGTERM to a child, and SIGKILL after ten seconds, when this is dropped or
@@ -29,8 +26,6 @@ pub enum Deadline {
 pub(crate) struct Guard {
     shell: Box<Process>,
     input: PipeWriter,
-    /// Gets a line when the shell has sent SIGTERM at the deadline.
-    output: UnixStream,
     /// Keeps a write from raising SIGPIPE if the shell has died. The child then runs unguarded.
     _reader: PipeReader,
 }
@@ -59,9 +54,10 @@ impl Guard {
         }
     }
 
-    /// Guards a running process.
-    pub(crate) fn attach(id: Pid, deadline: Option<Deadline>) -> Option<Self> {
-        let mut guard = Self::start(deadline)?;
+    /// Guards a running job. `id` is `None` if only orphans are left.
+    pub(crate) fn attach(id: Option<Pid>, deadline: Deadline) -> Option<Self> {
+        let mut guard = Self::start(Some(deadline))?;
+        let id = id.map(|id| id.to_string()).unwrap_or_default();
         writeln!(guard.input, "{id}").ok().map(|()| guard)
     }
 
@@ -76,20 +72,14 @@ impl Guard {
             // A variable keeps the script out of process listings.
             let mut command = shell(r#"eval "$ETCDCTL_GUARD""#);
             command.env("ETCDCTL_GUARD", SCRIPT);
-            let (output, stdout) = UnixStream::pair()?;
-            output.set_nonblocking(true)?;
-            command.stdin(reader.try_clone()?).stdout(OwnedFd::from(stdout)).stderr(Stdio::null());
+            command.stdin(reader.try_clone()?).stdout(Stdio::null()).stderr(Stdio::null());
             let shell = Box::new(Process::spawn(command, Scope::Group)?);
-            if let Some(deadline) = deadline {
-                let (time, signal) = match deadline {
-                    Deadline::Terminate(time) => (time, "TERM"),
-                    Deadline::Kill(time) => (time, "KILL"),
-                };
+            if let Some(Deadline { time, mark }) = deadline {
                 let left = time.saturating_duration_since(Instant::now());
-                write!(input, "{:.3} {signal}", left.as_secs_f64())?;
+                write!(input, "{:.3} {mark}", left.as_secs_f64())?;
             }
             writeln!(input)?;
-            Ok(Self { shell, input, output, _reader: reader })
+            Ok(Self { shell, input, _reader: reader })
         });
         let warn = |error: &io::Error| {
             cli::note(&format!(
@@ -97,11 +87,6 @@ impl Guard {
             ))
         };
         started.inspect_err(warn).ok()
-    }
-
-    /// Returns `true` once after the child got SIGTERM at its deadline.
-    pub(crate) fn take_terminated(&mut self) -> bool {
-        self.output.read_exact(&mut [0]).is_ok()
     }
 
     pub(crate) fn id(&self) -> Pid {

@@ -14,6 +14,5 @@ mod job;
 mod reaper;
 
 pub use capture::{Captured, Leftovers, capture};
-pub use guard::Deadline;
 pub use job::Job;
 pub use process::{Process, Scope, exit_code, parse_signal, shell};

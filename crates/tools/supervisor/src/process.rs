@@ -22,7 +22,7 @@ const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Replaces `HANDLER_TIMEOUT` for a process whose handler may never be detectable.
 const START_TIME: Duration = Duration::from_secs(1);
 /// How long to wait for killed processes to exit. One that is blocked on disk I/O may never exit.
-pub(crate) const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Which processes a stop reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

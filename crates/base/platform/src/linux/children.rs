@@ -1,5 +1,6 @@
 //! The processes that this process has started.
 
+use nix::libc::{SI_KERNEL, siginfo_t};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 
@@ -36,9 +37,18 @@ pub fn disposition(process: Pid, signal: Signal) -> Option<Disposition> {
         Disposition::Caught
     } else if is_in("SigBlk:")? || is_waiting() {
         Disposition::Blocked
+    } else if is_in("SigIgn:")? {
+        Disposition::Ignored
     } else {
         Disposition::Unhandled
     })
+}
+
+/// Returns whether a SIGINT or SIGQUIT was typed at the terminal. It has then reached all children in
+/// our process group too.
+#[must_use]
+pub fn is_from_terminal(signal: &siginfo_t) -> bool {
+    signal.si_code == SI_KERNEL
 }
 
 /// Returns `None` if the mounted `/proc` belongs to another PID namespace.

@@ -1,32 +1,46 @@
 //! Runs the user's command while `lock` holds the lock or `elect` is the leader.
+//!
+//! Invariants: unless the command exits by itself, its descendants are gone before the lease is
+//!             revoked or can expire.
+//! Source:     decision 0060.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
+use std::pin::pin;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use cli::{Flag, Kind, Stop, start_text, status_text};
 use etch_client::Session as Lease;
-use etch_client::etcdserverpb::LeaseTimeToLiveRequest;
+use futures_util::FutureExt as _;
 use nix::sys::signal::Signal;
-use signal_hook::consts::SIGTERM;
-use supervisor::{Deadline, Job};
-use tokio::time::{sleep_until, timeout_at};
+use supervisor::Job;
+use tokio::time::{sleep_until, timeout, timeout_at};
 
-use crate::v3::session::{FAILED, Interrupted};
+use crate::v3::service::signals::Signals;
+use crate::v3::session::FAILED;
 
 /// Exit code if a signal ended the command, as in Go's etcdctl.
 const ENDED_BY_SIGNAL: i32 = 255;
-/// The last signal is sent this long before the lease's deadline, because timers fire late.
+/// SIGKILL is sent this long before the lease's deadline, because timers fire late.
 const KILL_MARGIN: Duration = Duration::from_millis(50);
 /// The command gets SIGTERM at most this long before the lease's deadline.
 const GRACE_MAX: Duration = Duration::from_secs(1);
+/// How long to wait for killed processes once the lock is lost.
+const KILL_TIME: Duration = Duration::from_secs(2);
 
 pub(in crate::v3) const KILL_FLAG: Flag = Flag::new(
     &["kill"],
     Kind::Switch,
-    "with a command: follow SIGTERM with SIGKILL before a lost lease can expire",
+    "has no effect: a command is always killed before its lease can expire",
 );
+
+pub(in crate::v3) const KILL_TIMEOUT_FLAG: Flag = Flag::new(
+    &["kill-timeout"],
+    Kind::Time,
+    "after a signal: how long the command's other processes may outlive it",
+)
+.or("30s");
 
 /// A lock that is held, or a leadership.
 pub(in crate::v3) struct Tenure<'a> {
@@ -36,20 +50,72 @@ pub(in crate::v3) struct Tenure<'a> {
     pub(in crate::v3) key: &'a [u8],
     /// The fencing revision, which increases with each new holder.
     pub(in crate::v3) revision: i64,
-    /// `--kill`.
-    pub(in crate::v3) kills: bool,
+    /// `--kill-timeout`.
+    pub(in crate::v3) kill_timeout: Duration,
+}
+
+/// Why a command must stop although no signal has arrived.
+#[derive(Clone, Copy)]
+enum Loss {
+    /// The lease is about to expire.
+    Unrenewed,
+    /// The key is gone, so the next holder may have started.
+    Deleted,
+}
+
+/// How a job has ended.
+#[derive(PartialEq, Eq)]
+enum Ending {
+    Complete,
+    /// Processes have outlived the command by `--kill-timeout`.
+    LeftoversKilled,
 }
 
 impl Tenure<'_> {
-    /// Runs a command and propagates its exit code. The command gets SIGTERM if etcdctl receives
-    /// SIGTERM, is killed, or is about to lose its lease. `deleted` completes when
-    /// the key is gone.
+    /// Runs a command and propagates its exit code. `lost` completes when the key is gone or the
+    /// lease's deadline has passed.
     pub(in crate::v3) async fn run(
         &self,
         args: &[OsString],
-        deleted: impl Future<Output = ()>,
-        ended: &mut Interrupted,
+        lost: impl Future<Output = ()>,
+        signals: &mut Signals,
     ) -> Result<(), Stop> {
+        let deadline = tokio::select! {
+            biased;
+            _ = signals.next_stop(drop) => return Err(Stop::error(FAILED, "context canceled")),
+            deadline = self.wait_for_time_to_run() => deadline?,
+        };
+        let job = Job::spawn(self.command(args), deadline - KILL_MARGIN)
+            .map_err(|error| Stop::error(FAILED, start_text(&args[0], &error)))?;
+        let ending = self.supervise(&job, deadline, lost, signals).await;
+
+        // Only now, because a write to a full pipe blocks.
+        let Self { name, kill_timeout, .. } = self;
+        match ending {
+            Ok(Ending::Complete) => {}
+            Ok(Ending::LeftoversKilled) => cli::note(&format!(
+                "killed the processes that outlived the command by {kill_timeout:?} (--kill-timeout)"
+            )),
+            Err(Loss::Unrenewed) => {
+                cli::note(&format!("the {name} is lost: its lease could not be renewed in time"));
+            }
+            Err(Loss::Deleted) => {
+                cli::note(&format!(
+                    "the {name} is lost: its key was deleted, or its lease revoked"
+                ));
+            }
+        }
+
+        let status = job.process().wait().await;
+        match (status.code(), ending) {
+            (Some(0), Ok(Ending::Complete)) => Ok(()),
+            (Some(0), Ok(Ending::LeftoversKilled)) => Err(Stop::silent(FAILED)),
+            (Some(0), Err(_)) => Err(Stop::error(FAILED, "session expired")),
+            (code, _) => Err(Stop::error(code.unwrap_or(ENDED_BY_SIGNAL), status_text(status))),
+        }
+    }
+
+    fn command(&self, args: &[OsString]) -> Command {
         let mut command = Command::new(&args[0]);
         command
             .args(&args[1..])
@@ -58,29 +124,14 @@ impl Tenure<'_> {
             .stdin(Stdio::null())
             .env("ETCD_LOCK_KEY", OsStr::from_bytes(self.key))
             .env("ETCD_LOCK_REV", self.revision.to_string());
-        let deadline = self.wait_for_time_to_run().await?;
-        let mut job = Job::spawn(command, self.for_guard(deadline))
-            .map_err(|error| Stop::error(FAILED, start_text(&args[0], &error)))?;
-        let lost = self.supervise(&mut job, deadline, deleted, ended).await;
-        if let Some(deadline) = lost {
-            self.stop(&mut job, deadline).await;
-            // Only now, because a write to a full pipe blocks.
-            let name = self.name;
-            cli::note(&format!("the {name} is lost: its lease could not be renewed in time"));
-        }
-        let status = job.process().wait().await;
-        match status.code() {
-            Some(0) if lost.is_some() => Err(Stop::error(FAILED, "session expired")),
-            Some(0) => Ok(()),
-            code => Err(Stop::error(code.unwrap_or(ENDED_BY_SIGNAL), status_text(status))),
-        }
+        command
     }
 
     /// Returns the lease's deadline as soon as the command would not get SIGTERM at once.
     async fn wait_for_time_to_run(&self) -> Result<Instant, Stop> {
         loop {
             let deadline = self.lease.deadline();
-            if Instant::now() < self.terminate_at(deadline) {
+            if Instant::now() < deadline - self.grace() {
                 return Ok(deadline);
             }
             let changed = timeout_at(deadline.into(), self.lease.deadline_changed(deadline));
@@ -88,77 +139,83 @@ impl Tenure<'_> {
         }
     }
 
-    /// Returns `None` when the command exits, or else the time by which it must be stopped.
+    /// Returns when the job is over, and stops it if the lock is lost or about to be.
     async fn supervise(
         &self,
-        job: &mut Job,
+        job: &Job,
         mut deadline: Instant,
-        deleted: impl Future<Output = ()>,
-        ended: &mut Interrupted,
-    ) -> Option<Instant> {
-        let mut revoked = std::pin::pin!(self.revoked(deleted));
+        lost: impl Future<Output = ()>,
+        signals: &mut Signals,
+    ) -> Result<Ending, Loss> {
+        let mut finished = pin!(self.finish(job, signals));
+        let mut lost = pin!(lost);
+        let loss = tokio::select! {
+            biased;
+            ending = &mut finished => {
+                // After a pause of this process, nobody knows when the command has exited.
+                let is_in_time = Instant::now() < deadline - KILL_MARGIN;
+                return if is_in_time { Ok(ending) } else { Err(Loss::Unrenewed) };
+            }
+            () = self.wait_until_before(job, &mut deadline, self.grace()) => Loss::Unrenewed,
+            () = &mut lost => Loss::Deleted,
+        };
+
+        job.terminate();
+        let after_loss = async {
+            if matches!(loss, Loss::Unrenewed) {
+                lost.await;
+            }
+            tokio::time::sleep(GRACE_MAX).await;
+        };
+        tokio::select! {
+            biased;
+            _ = finished => return Err(loss),
+            () = self.wait_until_before(job, &mut deadline, KILL_MARGIN) => {}
+            () = after_loss => {}
+        }
+        let _ = timeout(KILL_TIME, job.kill()).await;
+        Err(loss)
+    }
+
+    /// Passes signals on until the command exits. If it was stopped, also waits for its descendants.
+    async fn finish(&self, job: &Job, signals: &mut Signals) -> Ending {
+        let status = tokio::select! {
+            never = forward_all(job, signals) => match never {},
+            status = job.process().wait() => status,
+        };
+        // Ctrl-C reaches both processes at once, so the exit may be noticed first.
+        forward_all(job, signals).now_or_never();
+        if status.code().is_some() && !job.is_stopping() {
+            return Ending::Complete;
+        }
+
+        job.stop_leftovers();
+        let exited = tokio::select! {
+            never = forward_all(job, signals) => match never {},
+            exited = timeout(self.kill_timeout, job.wait_all()) => exited,
+        };
+        if exited.is_ok() {
+            return Ending::Complete;
+        }
+        job.kill().await;
+        Ending::LeftoversKilled
+    }
+
+    /// Completes when only `margin` is left of the lease. Each renewal moves `deadline` and the guard.
+    async fn wait_until_before(&self, job: &Job, deadline: &mut Instant, margin: Duration) {
         loop {
             tokio::select! {
                 biased;
-                () = &mut revoked => return Some(deadline.min(Instant::now() + GRACE_MAX)),
-                () = self.extended(deadline) => {
-                    deadline = self.lease.deadline();
-                    job.set_deadline(Some(self.for_guard(deadline)));
+                () = self.extended(*deadline) => {
+                    *deadline = self.lease.deadline();
+                    job.set_deadline(*deadline - KILL_MARGIN);
                 }
-                () = sleep_until(self.terminate_at(deadline).into()) => return Some(deadline),
-                _ = job.process().wait() => return None,
-                signal = ended.wait() => {
-                    // Ctrl-C does not have to be forwarded: the terminal sends it to all processes
-                    // of the group, and the command is one of them.
-                    if signal == SIGTERM {
-                        job.process().signal(Signal::SIGTERM);
-                    }
-                }
+                () = sleep_until((*deadline - margin).into()) => return,
             }
         }
     }
 
-    /// Sends SIGTERM, and with `--kill` SIGKILL just before `deadline`. A renewal postpones that.
-    async fn stop(&self, job: &mut Job, mut deadline: Instant) {
-        job.terminate();
-        if !self.kills {
-            return job.set_deadline(None);
-        }
-        let mut known = self.lease.deadline();
-        let mut has_exited = false;
-        loop {
-            tokio::select! {
-                () = sleep_until((deadline - KILL_MARGIN).into()) => return job.kill().await,
-                // An earlier deadline is that of a revocation, which no response undoes.
-                () = self.extended(known), if deadline >= known => {
-                    known = self.lease.deadline();
-                    deadline = known;
-                    job.set_deadline(Some(self.for_guard(deadline)));
-                }
-                _ = job.process().wait(), if !has_exited => {
-                    has_exited = true;
-                    job.signal_all(Signal::SIGTERM);
-                }
-                () = job.wait_all(), if has_exited => return,
-            }
-        }
-    }
-
-    /// Completes when the lease is gone. A command may delete its key to release the lock early, as
-    /// with Go's etcdctl, so a deletion only prompts a check.
-    async fn revoked(&self, deleted: impl Future<Output = ()>) {
-        let is_gone = async {
-            deleted.await;
-            let request = LeaseTimeToLiveRequest { id: self.lease.lease(), keys: false };
-            let lease = self.lease.client().lease_time_to_live(request).await;
-            lease.is_ok_and(|lease| lease.granted_ttl == 0)
-        };
-        tokio::select! {
-            true = is_gone => {}
-            () = self.lease.expired() => {}
-        }
-    }
-
+    /// An earlier deadline is that of a revocation, which is reported as a deleted key.
     async fn extended(&self, known: Instant) {
         self.lease.deadline_changed(known).await;
         if self.lease.deadline() < known {
@@ -166,13 +223,20 @@ impl Tenure<'_> {
         }
     }
 
-    fn for_guard(&self, deadline: Instant) -> Deadline {
-        let time = deadline - KILL_MARGIN;
-        if self.kills { Deadline::Kill(time) } else { Deadline::Terminate(time) }
+    /// How long before the deadline the command gets SIGTERM. That is short, because a renewal in
+    /// this time would have saved the command.
+    fn grace(&self) -> Duration {
+        GRACE_MAX.min(self.lease.ttl() / 10)
     }
+}
 
-    /// The grace period is short, because a renewal during it would have saved the command.
-    fn terminate_at(&self, deadline: Instant) -> Instant {
-        deadline - GRACE_MAX.min(self.lease.ttl() / 10)
+async fn forward_all(job: &Job, signals: &mut Signals) -> std::convert::Infallible {
+    loop {
+        match signals.next_stop(drop).await {
+            signal if signals.was_typed() => job.record_typed(signal),
+            // A server would take SIGHUP as a reload, and keep the lock.
+            Signal::SIGHUP => job.terminate(),
+            signal => job.stop(signal),
+        }
     }
 }

@@ -1,12 +1,15 @@
-//! Distinguishes signals that stop an instance from those that are only forwarded.
+//! Distinguishes signals that stop a command from those that are only forwarded.
 
-use std::task::Poll;
+use std::io;
 use std::time::{Duration, Instant};
 
 use cli::Stop;
 use nix::sys::signal::Signal::{self, SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use nix::sys::signal::Signal::{SIGUSR1, SIGUSR2, SIGWINCH};
-use tokio::signal::unix;
+use signal_hook::iterator::backend::SignalDelivery;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+use tokio::io::AsyncReadExt as _;
+use tokio::net::UnixStream;
 
 use crate::v3::session::FAILED;
 
@@ -18,7 +21,7 @@ const ECHO_TIME: Duration = Duration::from_millis(200);
 
 /// Whom the signals are meant for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Addressee {
+pub(in crate::v3) enum Addressee {
     OwnProcess,
     /// A child process. SIGHUP asks it to reload, unless the signal comes from a closed terminal.
     Child {
@@ -27,8 +30,9 @@ pub(super) enum Addressee {
     },
 }
 
-pub(super) struct Signals {
-    caught: Vec<(Signal, unix::Signal)>,
+pub(in crate::v3) struct Signals {
+    caught: SignalDelivery<UnixStream, WithRawSiginfo>,
+    was_typed: bool,
     addressee: Addressee,
     had_terminal: bool,
     last_stop: Option<(Signal, Instant)>,
@@ -36,21 +40,35 @@ pub(super) struct Signals {
 
 impl Signals {
     /// Starts to catch signals, so that they no longer end the program.
-    pub(super) fn catch(addressee: Addressee) -> Result<Self, Stop> {
+    pub(in crate::v3) fn catch(addressee: Addressee) -> Result<Self, Stop> {
         let others = if addressee == Addressee::OwnProcess { &[] } else { OTHERS };
         // Under `nohup`, SIGHUP stays ignored, and the child inherits that.
         let wanted =
             STOPS.iter().chain(others).filter(|it| **it != SIGHUP || !platform::is_ignored(SIGHUP));
-        let caught =
-            wanted.map(|it| Ok((*it, unix::signal(unix::SignalKind::from_raw(*it as i32))?)));
-        let caught = caught
-            .collect::<std::io::Result<_>>()
+        let register = || -> io::Result<_> {
+            let (reader, writer) = std::os::unix::net::UnixStream::pair()?;
+            reader.set_nonblocking(true)?;
+            let numbers = wanted.map(|it| *it as i32);
+            SignalDelivery::with_pipe(
+                UnixStream::from_std(reader)?,
+                writer,
+                WithRawSiginfo,
+                numbers,
+            )
+        };
+        let caught = register()
             .map_err(|error| Stop::error(FAILED, format!("wait for signals: {error}")))?;
-        Ok(Self { caught, addressee, had_terminal: has_terminal(), last_stop: None })
+        let had_terminal = has_terminal();
+        Ok(Self { caught, was_typed: false, addressee, had_terminal, last_stop: None })
+    }
+
+    /// Whether the last signal was Ctrl-C or Ctrl-\\, which reach our whole process group.
+    pub(in crate::v3) fn was_typed(&self) -> bool {
+        self.was_typed
     }
 
     /// Waits for a signal to stop, and calls `forward` with all others.
-    pub(super) async fn next_stop(&mut self, forward: impl Fn(Signal)) -> Signal {
+    pub(in crate::v3) async fn next_stop(&mut self, forward: impl Fn(Signal)) -> Signal {
         loop {
             let signal = self.next().await;
             let is_reload = signal == SIGHUP
@@ -68,14 +86,18 @@ impl Signals {
         }
     }
 
+    /// Returns at the first poll if a signal has arrived, even if the runtime does not know it yet.
     async fn next(&mut self) -> Signal {
-        std::future::poll_fn(|context| {
-            let mut caught = self.caught.iter_mut();
-            let found =
-                caught.find_map(|(it, all)| all.poll_recv(context).is_ready().then_some(*it));
-            found.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
+        loop {
+            if let Some(info) = self.caught.pending().next()
+                && let Ok(signal) = Signal::try_from(info.si_signo)
+            {
+                self.was_typed =
+                    matches!(signal, SIGINT | SIGQUIT) && platform::is_from_terminal(&info);
+                return signal;
+            }
+            let _ = self.caught.get_read_mut().read_u8().await;
+        }
     }
 }
 

@@ -5,6 +5,8 @@ mod cancellation;
 mod deadlines;
 mod fencing_tokens;
 pub(crate) mod link;
+mod releasing;
+mod signals;
 mod stopping;
 
 e2e::scripts!(V3: lock_service, election_service);

@@ -12,22 +12,24 @@ use super::link::{Link, NEVER, Site, TIMEOUT, with_site};
 
 /// It ignores SIGTERM, and prints its process ID.
 const WORKER: &str = "trap '' TERM; echo worker $$; exec sleep 60";
-/// A command that obeys SIGTERM; the worker; and the worker as the child of a script that does not
-/// forward signals.
-const COMMANDS: [&str; 3] = [
+/// A command that obeys SIGTERM; the worker; the worker as the child of a script that does not
+/// forward signals; in a session of its own; and as an orphan. The last two need Linux.
+const COMMANDS: [&str; 5] = [
     "lock one --ttl 3 -- sh -c 'echo worker $$; exec sleep 60'",
     "lock two --kill --ttl 3 sh worker",
-    "elect three me --kill --ttl 3 -- sh -c 'sh worker; true'",
+    "elect three me --ttl 3 -- sh -c 'sh worker; true'",
+    "lock four --ttl 3 -- sh -c 'setsid sh worker; true'",
+    "lock five --ttl 3 -- sh -c '(sh worker &); sleep 60'",
 ];
 
-fn shell(site: &Site, link: &Link) -> Shell {
+pub(super) fn shell(site: &Site, link: &Link) -> Shell {
     let shell = Shell::new(site.cluster.directory().join("shell"), Program::OurEtcdctl, &link.url);
     std::fs::write(shell.home().join("worker"), WORKER).expect("write the script");
     shell
 }
 
 /// Waits for a line with this label and a process ID. Returns whether that process is alive.
-fn is_alive(etcdctl: &Process, label: &str) -> bool {
+pub(super) fn is_alive(etcdctl: &Process, label: &str) -> bool {
     let id = eventually(label, TIMEOUT, || {
         etcdctl.log().lines().find_map(|line| Some(line.strip_prefix(label)?.trim().to_owned()))
     });
@@ -40,12 +42,12 @@ fn assert_no_overlap(fault: impl Fn(&Link, &mut Process)) {
     with_site(async |site| {
         let link = site.link().await;
         let shell = shell(site, &link);
-        let commands = &COMMANDS[..if platform::IS_PORTABLE { 2 } else { 3 }];
+        let commands = &COMMANDS[..if platform::IS_PORTABLE { 3 } else { 5 }];
         let mut holders =
             Vec::from_iter(commands.iter().map(|it| shell.start(&format!("etcdctl {it}"))));
         assert!(holders.iter().all(|holder| is_alive(holder, "worker")));
         holders.iter_mut().for_each(|holder| fault(&link, holder));
-        for (holder, name) in holders.iter().zip(["one", "two", "three"]) {
+        for (holder, name) in holders.iter().zip(["one", "two", "three", "four", "five"]) {
             // A process on a busy machine needs time to die, as the next one does to start.
             let next = format!(
                 "env ETCDCTL_ENDPOINTS={} etcdctl lock {name} true",
@@ -79,15 +81,19 @@ fn a_command_stops_before_its_lock_expires_if_etcdctl_is_killed() {
 }
 
 #[test]
-fn without_the_kill_flag_a_command_may_finish_its_cleanup() {
+fn a_command_continues_through_an_outage_that_its_lease_survives() {
     with_site(async |site| {
         let link = site.link().await;
         let shell = shell(site, &link);
-        let mut holder = shell.start("etcdctl lock l --ttl 3 sh worker");
-        assert!(is_alive(&holder, "worker"));
+        shell.ok("mkfifo fifo");
+        let mut holder = shell.start("etcdctl lock l --ttl 6 -- sh -c 'echo began; cat fifo'");
+        holder.wait_log("began");
+        // The outage includes the first renewal.
         link.delay_requests(NEVER);
-        site.queued("l", 0).await?;
-        assert!(is_alive(&holder, "worker") && holder.exit().is_none());
+        assert_eq!(until(Duration::from_millis(2400), || holder.exit()), None);
+        link.delay_requests(Duration::ZERO);
+        shell.ok("true > fifo");
+        assert_eq!(holder.wait(TIMEOUT), Exit::Code(0));
         Ok(())
     });
 }
@@ -110,8 +116,7 @@ fn a_command_stops_even_if_etcdctl_is_killed_right_after_starting_it() {
 fn revoking_the_lease_stops_the_command_but_not_unrelated_child_processes() {
     with_site(async |site| {
         let link = site.link().await;
-        let line =
-            "sh -c 'cat fifo & echo other $!; exec etcdctl lock l --kill --ttl 600 sh worker'";
+        let line = "sh -c 'cat fifo & echo other $!; exec etcdctl lock l --ttl 600 sh worker'";
         let shell = shell(site, &link);
         shell.start("mkfifo fifo").wait(TIMEOUT);
         let mut holder = shell.start(line);
@@ -132,7 +137,7 @@ fn slow_responses_and_a_slow_shutdown_do_not_kill_the_command() {
         let shell = shell(site, &link);
         let id = site.etcd.lease_grant(LeaseGrantRequest { ttl: 4, id: 0 }).await?.id;
         let mut renewer = shell.start(&format!("etcdctl lease keep-alive {id:x}"));
-        let mut holder = shell.start("etcdctl lock l --kill --ttl 4 sh worker");
+        let mut holder = shell.start("etcdctl lock l --ttl 4 sh worker");
         assert!(is_alive(&holder, "worker"));
         link.delay_responses(Duration::from_millis(1500));
         holder.signal(Signal::SIGTERM);
