@@ -68,14 +68,22 @@ keep() {
     esac
     echo "lock $name is lost: $answer" >&2
     kill "$work"
+    sleep 1 & pause=$!; wait "$pause"
+    kill -KILL "-$work"
     return
   done
+}
+
+# Tests whether COMMAND's process group has a process that is not a zombie.
+is_working() {
+  grep -qs ") [^Z] [0-9]* $work " /proc/[0-9]*/stat
 }
 
 acquire
 # `timeout` starts COMMAND in its own process group and stops the whole group. A background process in the group
 # also stops it when this script has died.
-timeout 0 sh -c "(while $alive; do sleep 1; done; kill 0) >/dev/null 2>&1 & exec \"\$@\"" sh "$@" &
+stop="trap '' TERM; kill 0; sleep 1; kill -KILL 0"
+timeout 0 sh -c "(while $alive; do sleep 1; done; $stop) >/dev/null 2>&1 & exec \"\$@\"" sh "$@" &
 work=$!
 keep &
 keeper=$!
@@ -84,8 +92,14 @@ status=0
 wait "$work" || status=$?
 # A signal ends `wait` before it ends the command.
 while kill -0 "$work" 2>/dev/null; do wait "$work" || status=$?; done
-# Processes that COMMAND has left running relied on the lock, too.
-kill -- "-$work" "$keeper" 2>/dev/null || :
+# Processes that COMMAND has left running relied on the lock, too. They get 10 seconds to stop.
+kill -TERM "-$work" 2>/dev/null || :
+limit=$(($(seconds) + 10))
+while is_working; do
+  [ "$(seconds)" -lt "$limit" ] || kill -KILL "-$work" 2>/dev/null || :
+  sleep 0.1
+done
+kill "$keeper" 2>/dev/null || :
 # Remove the key only if it has our value: if the lock was lost, somebody else may have it now.
 etcdctl rm --with-value "$owner" "$key" >/dev/null 2>&1 || :
 exit "$status"

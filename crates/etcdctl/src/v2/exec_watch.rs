@@ -81,27 +81,32 @@ fn split(arguments: &[OsString], separator: Option<usize>) -> Option<(&OsStr, &[
 
 fn start(arguments: &[OsString], event: &Response) -> Result<Process, Stop> {
     let mut command = Command::new(&arguments[0]);
-    command.args(&arguments[1..]).envs(variables(event)).stdin(Stdio::null());
+    command.args(&arguments[1..]).envs(variables(event)?).stdin(Stdio::null());
     Process::spawn(command, Scope::Process)
         .map_err(|error| Stop::new(FAILED, start_text(&arguments[0], &error)))
 }
 
-/// The environment variables that describe the change to the command.
-fn variables(event: &Response) -> Vec<(&'static str, String)> {
+/// The environment variables that describe the change to the command. Without one of them, the
+/// command would take the value for an empty one.
+fn variables(event: &Response) -> Result<[(&'static str, String); 4], Stop> {
     let variables = [
         ("ETCD_WATCH_ACTION", event.action.clone()),
         ("ETCD_WATCH_MODIFIED_INDEX", event.node.modified_index.to_string()),
         ("ETCD_WATCH_KEY", event.node.key.clone()),
         ("ETCD_WATCH_VALUE", event.node.value.clone()),
     ];
-    let fits = |(name, value): &(&str, String)| {
-        let is_good = name.len() + value.len() + 2 <= VARIABLE_MAX_BYTES && !value.contains('\0');
-        if !is_good {
-            note(&format!("{name} is too long or has a zero byte: the command runs without it"));
+    for (name, value) in &variables {
+        if name.len() + value.len() + 2 > VARIABLE_MAX_BYTES || value.contains('\0') {
+            let index = event.node.modified_index;
+            let text = format!(
+                "cannot run the command for {:?}: {name} would exceed 128 KiB or have a zero byte",
+                event.node.key
+            );
+            let hint = format!("to skip this change, continue with --after-index {index}");
+            return Err(Stop::new(FAILED, text).with_hint(&hint));
         }
-        is_good
-    };
-    variables.into_iter().filter(fits).collect()
+    }
+    Ok(variables)
 }
 
 #[cfg(test)]
@@ -129,13 +134,13 @@ mod tests {
     }
 
     #[test]
-    fn values_with_nul_or_too_many_bytes_are_omitted_from_the_environment() {
+    fn values_with_nul_or_too_many_bytes_are_refused() {
         let mut event = Response { action: "set".to_owned(), ..Response::default() };
         event.node = Node { key: "/k".to_owned(), value: "v".to_owned(), ..Node::default() };
-        assert_eq!(variables(&event)[3], ("ETCD_WATCH_VALUE", "v".to_owned()));
+        assert_eq!(variables(&event).unwrap()[3], ("ETCD_WATCH_VALUE", "v".to_owned()));
         for value in ["a\0b".to_owned(), "x".repeat(VARIABLE_MAX_BYTES)] {
             event.node.value = value;
-            assert_eq!(variables(&event).len(), 3);
+            assert!(variables(&event).is_err());
         }
     }
 }

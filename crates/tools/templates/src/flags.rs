@@ -174,7 +174,9 @@ pub fn confd_flags(args: &[OsString]) -> Result<(Flags, Caller), Stop> {
         return Err(Stop::plain("-secret-keyring: encrypted values are not supported"));
     }
     if let Some(arg) = rest.first() {
-        cli::hint(&format!("{arg:?} is not a flag; ignoring it and all later arguments"));
+        // It would hide all later flags, such as -noop.
+        let text = format!("{arg:?} is not a flag; write a boolean flag as -watch or -watch=false");
+        return Err(Stop::new(BAD_FLAG, text));
     }
     Ok((flags, caller))
 }
@@ -202,9 +204,9 @@ mod tests {
     }
 
     #[test]
-    fn flag_parsing_stops_at_the_first_positional_argument() {
-        let (flags, caller) = parse("-table t --watch=false -onetime true -noop").unwrap();
-        assert!(flags.is("onetime") && !flags.is("noop") && !flags.is("watch"));
+    fn flags_of_other_backends_are_accepted() {
+        let (flags, caller) = parse("-table t --watch=false -onetime").unwrap();
+        assert!(flags.is("onetime") && !flags.is("watch"));
         assert_eq!(caller, Caller::Confd);
     }
 
@@ -220,6 +222,7 @@ mod tests {
         for (line, code, text) in [
             ("-bogus", 2, "flag provided but not defined: -bogus\nUsage of confd:\n"),
             ("-interval x", 2, "invalid value \"x\" for flag -interval: parse error\nUsage"),
+            ("-onetime true -noop", 2, "\"true\" is not a flag"),
             ("-h", 0, "Usage of confd:\n"),
             ("-secret-keyring k", 1, "-secret-keyring: "),
         ] {

@@ -41,8 +41,6 @@ pub(crate) struct Resource {
     pub(crate) reload_timeout: Duration,
     /// Shortest time between two runs of `reload`.
     pub(crate) reload_interval: Duration,
-    /// Warnings about a configured owner or group that is ignored.
-    pub(crate) warnings: Vec<String>,
 }
 
 impl Resource {
@@ -68,16 +66,11 @@ impl Resource {
         let either = |one, other, parse| {
             Ok::<_, String>(fields.parsed(one, parse)?.or(fields.parsed(other, parse)?))
         };
-        // Only warn about an unusable owner. confd ignores `chown` errors, and existing resources
-        // rely on that.
-        let mut warnings = Vec::new();
-        let mut id = |number: &str, name: &str, find: fn(&str) -> Result<u32, String>| {
+        // With another owner, the wrong users could read the file.
+        let id = |number: &str, name: &str, find: fn(&str) -> Result<u32, String>| {
             let text = fields.text(number)?.or(fields.text(name)?).filter(|it| it != "-1");
             let found = text.map(|it| find(&it)).transpose();
-            Ok::<_, String>(found.unwrap_or_else(|reason| {
-                warnings.push(format!("The {name} of {dest} is ignored: {reason}"));
-                None
-            }))
+            found.map_err(|reason| format!("{reason}; correct or remove the {name} of {dest}"))
         };
         let (uid, gid) = (id("uid", "owner", user)?, id("gid", "group", group)?);
         let time = |name, default| {
@@ -105,7 +98,6 @@ impl Resource {
             check_timeout: time("check_cmd_timeout", defaults.check_timeout)?,
             reload_timeout: time("reload_cmd_timeout", defaults.reload_timeout)?,
             reload_interval: time("min_reload_interval", Duration::ZERO)?,
-            warnings,
         })
     }
 
@@ -133,7 +125,6 @@ impl Resource {
             check_timeout: defaults.check_timeout,
             reload_timeout: defaults.reload_timeout,
             reload_interval: Duration::ZERO,
-            warnings: Vec::new(),
         })
     }
 
@@ -199,16 +190,16 @@ mod tests {
         let read =
             |text: &[u8]| Resource::of_toml(text, Path::new("/templates"), &defaults).unwrap();
         let plain = read(
-            b"[template]\nsrc='t'\ndest='d'\nkeys=['/a']\nuid=0\nmode='0640'\nreload_cmd=\"a\\nb\"",
+            b"[template]\nsrc='t'\ndest='d'\nkeys=['/a']\nuid=-1\nmode='0640'\nreload_cmd=\"a\\nb\"",
         );
         assert_eq!(
             (plain.src.to_str(), plain.attributes.mode),
             (Some("/templates/t"), Some(0o640))
         );
         for text in [
-            &b"\xef\xbb\xbf[template]\r\nsrc='t'\r\ndest='d'\r\nkeys=['/a']\r\nuid=0\r\nmode='640'\r\nreload_cmd='''a\r\nb'''"[..],
-            b"[Template] # caf\xe9\nSrc='/t'\nDEST='d'\nKeys='a/'\nUid='0'\nMode=640\nReload_Cmd=\"a\\nb\"\nx=1.5",
-            b"[template]\nsrc='t'\ndest='d'\nkeys=['//a/.',]\nowner='root'\nmode=0o640\nreload_cmd=\"a\\nb\"\ncheck_cmd=''",
+            &b"\xef\xbb\xbf[template]\r\nsrc='t'\r\ndest='d'\r\nkeys=['/a']\r\nuid=-1\r\nmode='640'\r\nreload_cmd='''a\r\nb'''"[..],
+            b"[Template] # caf\xe9\nSrc='/t'\nDEST='d'\nKeys='a/'\nUid='-1'\nMode=640\nReload_Cmd=\"a\\nb\"\nx=1.5",
+            b"[template]\nsrc='t'\ndest='d'\nkeys=['//a/.',]\nmode=0o640\nreload_cmd=\"a\\nb\"\ncheck_cmd=''",
         ] {
             assert_eq!(read(text), plain, "{}", text.escape_ascii());
         }

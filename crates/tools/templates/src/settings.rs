@@ -45,7 +45,7 @@ pub(crate) enum Output {
 
 /// What is to be rendered, when, and from which cluster.
 pub struct Settings {
-    pub(crate) program: &'static str,
+    pub(crate) caller: Caller,
     pub(crate) log: Log,
     pub(crate) mode: Mode,
     pub(crate) output: Output,
@@ -90,26 +90,17 @@ impl Settings {
         let is_used = flags.is_given("config-file") || !flags.is_given("template");
         let text = match is_used.then(|| fields::read_text(&path, TOML_MAX_BYTES)) {
             Some(Ok(bytes)) => fields::decode(&bytes),
-            Some(Err(error))
-                if error.kind() != ErrorKind::NotFound && path != Path::new("/dev/null") =>
-            {
-                return Err(log.fatal(format!(
-                    "Cannot read {}: {}",
-                    path.display(),
-                    io_text(&error)
-                )));
-            }
-            Some(Err(error))
-                if flags.is_given("config-file") && error.kind() == ErrorKind::NotFound =>
-            {
-                log.warning(format_args!(
-                    "Skipping config file {}: {}",
-                    path.display(),
-                    io_text(&error)
-                ));
+            Some(Err(error)) => {
+                // Only the default file is optional.
+                let is_absent =
+                    error.kind() == ErrorKind::NotFound && !flags.is_given("config-file");
+                if !is_absent && !["", "/dev/null"].map(Path::new).contains(&path.as_path()) {
+                    let (path, cause) = (path.display(), io_text(&error));
+                    return Err(log.fatal(format!("Cannot read -config-file {path}: {cause}")));
+                }
                 String::new()
             }
-            Some(Err(_)) | None => String::new(),
+            None => String::new(),
         };
         let file = Fields::parse(&text).map_err(|error| log.fatal(in_file(&path, &error)))?;
         let variable = &|name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
@@ -144,7 +135,7 @@ impl Settings {
 }
 
 impl Caller {
-    fn program(self) -> &'static str {
+    pub(crate) fn program(self) -> &'static str {
         if self == Self::Etcdctl { "etcdctl" } else { "confd" }
     }
 }
@@ -182,7 +173,7 @@ impl Sources<'_> {
         let zone = self.text("zone")?;
         skydns::check_name(&zone).map_err(|error| format!("-zone {zone:?}: {error}"))?;
         Ok(Settings {
-            program: caller.program(),
+            caller,
             mode: self.mode()?,
             output,
             keeps_stage_file: self.is("keep-stage-file")?,

@@ -98,7 +98,8 @@ async fn register(client: &Client, options: &Options) -> Result<(), Stop> {
         _ = ended.wait() => {}
     }
     if !registrar.close(CLOSE_TIME).await {
-        say("could not remove the entries; they expire after their TTL");
+        let text = "could not remove the entries; they expire after their TTL";
+        return Err(Stop::error(FAILED, text));
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use super::login;
 use super::registration::{Registration, Successor};
 use super::settings::{REGISTER_FLAGS, Settings, bad};
 use super::signals::{Addressee, Signals};
-use crate::v3::session::Session;
+use crate::v3::session::{FAILED, Session};
 
 pub(super) const COMMAND: Command = Command::new(
     "register",
@@ -36,7 +36,13 @@ fn run(call: &Call) -> Result<(), Stop> {
             () = async { tokio::time::sleep(registration.withdraw(Successor::None).await).await } => {}
             _ = signals.next_stop(|_| {}) => {}
         }
+        let is_listed = registration.may_be_listed();
         registration.close().await;
+
+        // Exit code 0 tells the caller that the instance can be stopped without losing requests.
+        if is_listed {
+            return Err(Stop::error(FAILED, "the instance may stay registered until its TTL ends"));
+        }
         Ok(())
     })
 }

@@ -104,6 +104,11 @@ impl<'a> Registration<'a> {
         settings.drain
     }
 
+    /// Whether the instance was in service, and [`Self::withdraw`] has not removed it.
+    pub(super) fn may_be_listed(&self) -> bool {
+        self.was_healthy.get() && !self.is_withdrawn.get()
+    }
+
     /// Records that the command has exited without being told to. A finished job must not be
     /// reported as down, but a crashed one must. Call it after [`Self::withdraw`].
     pub(super) async fn record_exit(&self, status: ExitStatus) {

@@ -67,6 +67,7 @@ impl Host {
         for name in ["etc/conf.d", "etc/templates", "out"] {
             std::fs::create_dir_all(directory.join(name)).expect("a directory");
         }
+        std::fs::write(directory.join("etc/confd.toml"), "").expect("a file");
         std::os::unix::fs::symlink(Program::OurEtcdctl.path(), directory.join("confd"))
             .expect("a link");
         Self {

@@ -15,7 +15,7 @@ use crate::job::{self, Done, Job, JobError, Report};
 use crate::log::Level;
 use crate::mark::Mark;
 use crate::schedule::{FileId, Outcome, Reload};
-use crate::settings::{Mode, Settings};
+use crate::settings::{Caller, Mode, Settings};
 use crate::shell;
 use crate::store::{self, Needs};
 
@@ -80,7 +80,6 @@ impl Engine {
                 continue;
             }
             let resource = &plan.resource;
-            resource.warnings.iter().for_each(|warning| self.settings.log.warning(warning));
             let dest = resource.dest.to_string_lossy();
             let reload = resource.reload.as_ref().map(|line| Reload {
                 line: shell::fill(line, &dest, &dest),
@@ -211,7 +210,12 @@ impl Engine {
 
     /// Whether two earlier runs have failed at this reload, for the same files. Start scripts repeat
     /// `confd -onetime` until it succeeds, and only then start the program that the reload needs.
+    /// Only confd's scripts rely on that.
     pub(super) fn is_old_failure(&self, line: &str) -> bool {
+        if self.settings.caller == Caller::Etcdctl {
+            return false;
+        }
+
         let has_line = |file: &&File| {
             let resource = &file.plan.resource;
             let dest = resource.dest.to_string_lossy();

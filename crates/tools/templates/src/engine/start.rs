@@ -48,13 +48,12 @@ pub async fn run(
     {
         let (confdir, remedy) =
             (confdir.display(), "name one with -confdir, or a template with -template");
-        log.warning(format_args!(
+        return Err(log.fatal(format!(
             "Cannot load template resources: confdir '{confdir}' does not exist; {remedy}"
-        ));
-        return Ok(());
+        )));
     }
     log.info(format_args!("Backend set to {}", settings.backend.name()));
-    log.info(format_args!("Starting {}", settings.program));
+    log.info(format_args!("Starting {}", settings.caller.program()));
     let user = config.user.clone();
     settings.connect(&mut config).await.map_err(|error| log.fatal(error))?;
     // The settings may name another user, to whom the password does not belong.

@@ -82,6 +82,14 @@ fn processes_under_a_lock_end_when_it_is_lost() {
     assert_eq!(holder.wait(TIMEOUT), Exit::Code(128 + Signal::SIGTERM as i32));
     assert!(!holder.log().contains("over"), "{}", holder.log());
     all_ended();
+    // After a signal, the lock is held until a step that is slow to stop has ended.
+    let slow = "trap 'sleep 0.5; exit' TERM; echo began; while :; do sleep 0.05; done";
+    std::fs::write(scripts.shell.home().join("slow.sh"), slow).expect("write a script");
+    let mut holder = scripts.shell.start("$E/lock/with-lock.sh steps flock held sh slow.sh");
+    holder.wait_log("began");
+    holder.signal(Signal::SIGTERM);
+    holder.wait(TIMEOUT);
+    scripts.shell.ok("flock -n held true");
     // Kills only the script and not its child processes, as the kernel may do when memory runs out.
     let mut holder = scripts.shell.start("$E/lock/with-lock.sh steps sh steps.sh");
     holder.wait_log("began");

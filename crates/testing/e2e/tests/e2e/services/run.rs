@@ -134,6 +134,18 @@ fn run_starts_and_stops_while_the_cluster_is_unreachable() {
 }
 
 #[test]
+fn register_fails_if_it_cannot_remove_the_entry() {
+    let mut site = site();
+    let flags = "--port 80 --check none --drain 0s --command-timeout 500ms";
+    let mut register = site.shell.start(&format!("etcdctl service register web {flags}"));
+    wait_for(&register, "registered 127.0.0.1:80", 1);
+
+    site.cluster.member_mut(0).kill9();
+    register.signal(Signal::SIGTERM);
+    assert_eq!(register.wait(TIMEOUT), Exit::Code(1));
+}
+
+#[test]
 fn a_custom_stop_signal_also_drains_the_instance() {
     let site = site();
     for (stop, sent) in

@@ -28,6 +28,8 @@ const CHECKLIST: &[Row] = &[
         "exit 1|shop|out/a|exit 0|exit 0|r|r|a", "exit status 4"),
     ("25, before the program runs", r#"resource a x 'reload_cmd = "echo r >> log; exit 4"'
         once; once; once; cat log; printf y > etc/templates/a; once"#, "exit 1|exit 1|exit 0|r|r|r|exit 1", "exit status 4"),
+    ("25, not as confd", r#"echo x > t; for run in 1 2 3; do etcdctl template -once -template 't:out/a:exit 4'; echo $?; done"#,
+        "1|1|1", "exit status 4"),
     ("26", r#"resource a "$NAME" 'check_cmd = "touch out/c"' 'reload_cmd = "touch out/r"'; once -noop; ls -A out"#,
         "--- /dev/null|+++ out/a|@@ -0,0 +1 @@|+shop|exit 0", "WARNING Noop mode enabled. out/a will not be modified"),
     ("27", r#"resource a "$NAME" 'check_cmd = "touch out/c"' 'reload_cmd = "touch out/r"'; once -sync-only; ls -A out"#,
@@ -50,13 +52,15 @@ const COMMAND_LINES: &[Row] = &[
     ("wrong flag", "once -bogus", "exit 2", "flag provided but not defined: -bogus\nUsage of confd:\n"),
     ("version", "./confd -version | cut -c 1-12", "confd 0.16.0", ""),
     ("other backend", "once -backend redis", "exit 1", "FATAL -backend: Invalid backend \"redis\""),
-    ("no confdir", "once -confdir none", "exit 0", "WARNING Cannot load template resources"),
+    ("no confdir", "once -confdir none", "exit 1", "FATAL Cannot load template resources"),
+    ("no config file", "resource a x; once -config-file none; ls out", "exit 1", "FATAL Cannot read -config-file none"),
+    ("not a flag", "resource a x; once true -noop; ls out", "exit 2", "\"true\" is not a flag"),
     ("no resource", "once; rmdir etc/conf.d; once", "exit 0|exit 1", "WARNING Found no templates"),
     ("the fork", r#"resource a '{{getv "/a"}}' 'prefix = "/up"' 'keys = ["/"]'
-        ./confd etcd --node $ETCDCTL_ENDPOINTS --onetime --config-file none --confdir etc --prefix /app; cat out/a"#,
+        ./confd etcd --node $ETCDCTL_ENDPOINTS --onetime --config-file /dev/null --confdir etc --prefix /app; cat out/a"#,
         "10.0.0.9", ""),
     ("node beats endpoints", r#"resource a "$NAME"; n=$ETCDCTL_ENDPOINTS
-        ETCDCTL_API=2 ETCDCTL_ENDPOINTS=unix://none etcdctl template -once -config-file none -confdir etc -node $n; cat out/a"#,
+        ETCDCTL_API=2 ETCDCTL_ENDPOINTS=unix://none etcdctl template -once -config-file /dev/null -confdir etc -node $n; cat out/a"#,
         "shop", ""),
     ("no member", r#"echo old > out/a; resource a "$NAME"; resource b "$NAME"; ONCE="${ONCE% *} unix://none"; once; cat out/*"#,
         "exit 1|old", "ERROR No response from unix://none"),
@@ -90,8 +94,8 @@ const FAILURES: &[Row] = &[
     ("in place", r#"echo a longer text > out/a; ln out/a link; resource a "$NAME" 'in_place = true' 'check_cmd = "grep shop {{.src}}"'
         once; cat link; ls -A out"#, "exit 0|shop|a", ""),
     ("killed check", r#"resource a x 'check_cmd = "kill -9 $$"'; once"#, "exit 1", "Config check failed: signal: killed"),
-    ("no such owner", r#"resource a x 'owner = "no such"' 'gid = -1'; once; cat out/a"#,
-        "exit 0|x", "WARNING The owner of out/a is ignored: there is no user \"no such\""),
+    ("no such owner", r#"resource a x 'owner = "no such"' 'gid = -1'; once; ls out"#,
+        "exit 1", "there is no user \"no such\"; correct or remove the owner of out/a"),
     ("secret", r#"umask 0; resource a x 'mode = "0400"' 'check_cmd = "stat -c %a {{.src}} > log"'; once; cat log"#,
         "exit 0|400", ""),
     ("odd name", r#"resource a "$NAME" "dest = \"out/it's \$(x)\"" "check_cmd = \"grep shop '{{.src}}'\"" 'reload_cmd = "cp {{.dest}} log"'

@@ -126,7 +126,7 @@ fn tls_can_be_configured_with_confd_or_etcdctl_settings() {
     let finished = host.run(&format!(
         r#"resource a '{{{{getv "/app/name"}}}}{{{{getv "/new"}}}}' 'keys = ["/app", "/new"]'
         once; export CONFD_CLIENT_KEY={key}; once -client-ca-keys {ca} -client-cert {cert}; cat out/a; rm out/a
-        etcdctl template -once -config-file none -confdir etc --cacert {ca} --cert {cert}; cat out/a"#
+        etcdctl template -once -config-file /dev/null -confdir etc --cacert {ca} --cert {cert}; cat out/a"#
     ));
     assert_eq!(finished.stdout, "exit 1\nexit 0\nv2v3v2v3", "{}", finished.stderr);
     assert!(finished.stderr.contains("certificate with -client-ca-keys"), "{}", finished.stderr);

@@ -134,7 +134,7 @@ fn render_pools(etcd: &Etcd, directory: &TempDir) -> (Process, PathBuf) {
     let etcdctl = Etcdctl::ours(Vec::new());
     let mut command = etcdctl.command(&["template", "-watch", "-node", &etcd.client_url()]);
     command.arg("-confdir").arg(directory.path());
-    command.arg("-config-file").arg(directory.join("confd.toml"));
+    command.args(["-config-file", "/dev/null"]);
     (Process::spawn("template", command, &directory.join("template.log")), destination)
 }
 
