@@ -1,6 +1,6 @@
 //! The DNS records of a member, parsed once, and the answers that follow from them.
 //!
-//! Owns:       the index of records, and the answers that were costly to find.
+//! Owns:       the index of records, the answers that were costly to find, and their age.
 //! Uses:       `skydns` for the layout of keys and records.
 //! Never:      I/O, clocks or randomness; DNS packets; keys outside the zones.
 //! Invariants: an answer depends only on the keys, the settings and [`Now`], not on the order of
@@ -20,10 +20,13 @@ mod select;
 mod weights;
 mod zones;
 
+mod staleness;
+
 pub use answer::{Answer, Code, Data, Kind, Set};
 pub use index::Counts;
 pub use name::Name;
 pub use parsed::InvalidRecordError;
+pub use staleness::{Staleness, Voter};
 pub use zones::{Now, Settings, Zones};
 
 #[cfg(test)]

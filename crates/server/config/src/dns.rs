@@ -153,6 +153,13 @@ mod tests {
     }
 
     #[test]
+    fn stale_answers_are_limited_by_default() {
+        let outcome = parse(&["--listen-dns=:53".to_owned()], &[], &|| None);
+        let Ok(Outcome::Run { config, .. }) = outcome else { panic!("{outcome:?}") };
+        assert_eq!(config.dns.unwrap().max_stale.map(|limit| limit.as_secs()), Some(30));
+    }
+
+    #[test]
     fn dns_flags_are_parsed_and_invalid_values_get_a_specific_error() {
         for (line, expected) in [
             ("--listen-dns=127.0.0.1:8053", "[127.0.0.1:8053] service.internal /skydns"),

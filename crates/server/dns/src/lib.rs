@@ -2,7 +2,7 @@
 //!
 //! Owns:       the sockets, one thread, and on it the only copy of the parsed records.
 //! Uses:       `zones` for the answers; `hickory-proto` for packets; `runtime` for changed keys.
-//! Never:      asks another server; proposes or waits for an entry; holds a lock of the member for
+//! Never:      forwards a query; proposes or waits for an entry; holds a lock of the member for
 //!             more than a chunk of keys.
 //! Invariants: an answer has every write that the member had applied when the query arrived.
 //! Source:     discovery.md; RFC 1035, 6891 (EDNS), 7766 (TCP).

@@ -25,7 +25,7 @@ pub struct Limits {
     pub udp_bytes: u16,
     /// A name with more records of one type gets a subset, a different one each time.
     pub records: usize,
-    /// Queries get SERVFAIL when no quorum has confirmed the member's state for this long.
+    /// Queries get SERVFAIL when the cluster may have had writes for this long that the member lacks.
     pub staleness: Option<Duration>,
 }
 

@@ -351,9 +351,9 @@ flags! {
     pub(crate) dns_apex_fallback: bool = "true", Dns;
     /// How long resolvers may cache negative answers (NXDOMAIN or no records).
     pub(crate) dns_negative_ttl: Nanos = "2s", Dns;
-    /// Answer SERVFAIL after this long without a quorum, so that resolvers try another member. 0
-    /// means never.
-    pub(crate) dns_max_stale: Nanos = "0s", Dns;
+    /// Answer SERVFAIL after this long without a quorum, if the other members could have one, so
+    /// that resolvers try another member. 0 means never.
+    pub(crate) dns_max_stale: Nanos = "30s", Dns;
     /// Maximum size of a UDP response in bytes, from 512 to 8192. 1232 avoids fragmentation.
     pub(crate) dns_max_udp_size: u64 = "8192", Dns;
     /// Send a changing subset if a name has more records of one type; 0 means no limit. BIND

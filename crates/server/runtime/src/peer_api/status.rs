@@ -3,8 +3,10 @@
 use std::time::{Duration, SystemTime};
 
 use diagnosis::Report;
+use executor::Priority;
 use http::StatusCode;
 use membership::Member;
+use peers::Failure;
 use peers::client::{Call, ClientError, ServerVersions};
 use serde::{Deserialize, Serialize};
 use types::{ClusterId, LogIndex};
@@ -85,6 +87,8 @@ pub struct MemberStats {
 pub struct Silence {
     /// The error at its first URL.
     pub error: ClientError,
+    /// Whether all its URLs refuse connections.
+    pub is_refused: bool,
     /// When this member has last heard from it; `None` if it has not since its own start.
     pub since: Option<SystemTime>,
 }
@@ -100,6 +104,7 @@ impl Handle {
             return Ok(own(self).await);
         }
         let (mut first_error, mut stranger) = (None, None);
+        let mut is_refused = !member.peer_urls.is_empty();
         for url in &member.peer_urls {
             match self.status_at(url).await {
                 Ok(status) if self.is_status_of(member, &status) => {
@@ -107,7 +112,10 @@ impl Handle {
                     return Ok(status);
                 }
                 Ok(status) => stranger = stranger.or(Some(status)),
-                Err(error) => first_error = first_error.or(Some(error)),
+                Err(error) => {
+                    is_refused &= error.failure() == Failure::Refused;
+                    first_error = first_error.or(Some(error));
+                }
             }
         }
         if let Some(status) = stranger {
@@ -116,7 +124,17 @@ impl Handle {
 
         let heard_at = self.transport().heard_at(member.id);
         let since = heard_at.and_then(|at| SystemTime::now().checked_sub(at.elapsed()));
-        Err(Silence { error: first_error.unwrap_or(ClientError::NoUrl), since })
+        Err(Silence { error: first_error.unwrap_or(ClientError::NoUrl), is_refused, since })
+    }
+
+    /// Starts [`Handle::status_of`] on the executor. The connection is shared with other calls, so
+    /// it must not depend on the caller's thread.
+    pub fn spawn_status_of(
+        &self,
+        member: Member,
+    ) -> impl Future<Output = Result<PeerStatus, Silence>> {
+        let handle = self.clone();
+        self.executor().spawn(Priority::Normal, async move { handle.status_of(&member).await })
     }
 
     /// Whether `status` can be from `member`, rather than from another server at its address.

@@ -129,7 +129,7 @@ fn responding(status: PeerStatus) -> pb::MemberState {
     }
 }
 
-fn silent(Silence { error, since }: &Silence) -> pb::MemberState {
+fn silent(Silence { error, since, .. }: &Silence) -> pb::MemberState {
     pb::MemberState {
         silent_since_ms: since.map_or(0, unix_ms),
         failure: error.failure().name().to_owned(),

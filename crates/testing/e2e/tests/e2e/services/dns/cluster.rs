@@ -1,5 +1,7 @@
 //! What members answer as leader and follower, without quorum, and before they have caught up.
 
+use std::time::{Duration, Instant};
+
 use e2e::etcd::START_TIMEOUT;
 use e2e::{TIMEOUT, eventually};
 use nix::sys::signal::Signal;
@@ -48,14 +50,32 @@ fn a_member_answers_only_after_it_has_caught_up() {
 }
 
 #[test]
-fn an_isolated_member_answers_servfail_after_the_staleness_limit() {
-    let mut cluster = start("dns-stale", 2, &[("dns-max-stale", "1s")]);
+fn a_member_that_is_cut_off_answers_servfail_until_it_reaches_a_quorum() {
+    let mut cluster = start("dns-stale", 3, &[("dns-max-stale", "1s")]);
     Writer::new(cluster.member(0)).put("web", "{'host':'10.0.0.1'}");
     let resolver = resolver(cluster.member(0));
     for (signal, expected) in
         [(Signal::SIGSTOP, "ServFail"), (Signal::SIGCONT, "web 300 A 10.0.0.1")]
     {
         cluster.member_mut(1).signal(signal);
+        cluster.member_mut(2).signal(signal);
         eventually(expected, TIMEOUT, || (resolver.ask("web A") == expected).then_some(()));
     }
+}
+
+#[test]
+fn names_survive_while_the_other_members_cannot_form_a_quorum() {
+    let mut cluster = start("dns-no-quorum", 3, &[("dns-max-stale", "3s")]);
+    Writer::new(cluster.member(0)).put("web", "{'host':'10.0.0.1'}");
+    let resolver = resolver(cluster.member(0));
+
+    // The silent member would need the one that refuses connections.
+    cluster.member_mut(1).kill9();
+    cluster.member_mut(2).signal(Signal::SIGSTOP);
+    let lost_at = Instant::now();
+    eventually("the end of the limit", TIMEOUT, || {
+        let has_passed = lost_at.elapsed() > Duration::from_millis(3500);
+        assert_eq!(resolver.ask("web A"), "web 300 A 10.0.0.1");
+        has_passed.then_some(())
+    });
 }
