@@ -45,7 +45,7 @@ fn descendants_are_stopped_although_they_have_left_their_group_or_parent() {
         "sh program & wait",
         "timeout 60 sh program; true",
         "setsid sh program; true",
-        "(env -i sh program &); sleep 60",
+        "(env -i sh program &); exec sleep 60",
     ];
     with_site(async |site| {
         let shell = shell(site, &site.link().await);
@@ -73,7 +73,9 @@ fn a_descendant_that_ignores_the_signal_is_killed_after_the_kill_timeout() {
 #[test]
 fn a_descendant_may_finish_its_cleanup_under_the_lock() {
     let cleanup = "sleep 0.2; etcdctl lock l --timeout 0 true; echo cleaned $?; exit 1";
-    let script = format!("trap '{cleanup}' TERM; echo worker $$; while :; do sleep 0.05; done");
+    let script = format!(
+        "trap '{cleanup}' TERM; steps=$(seq 999); echo worker $$; for _ in $steps; do sleep 0.05; done"
+    );
     with_site(async |site| {
         let shell = shell(site, &site.link().await);
         std::fs::write(shell.home().join("tidy"), script).expect("write the script");
@@ -136,7 +138,7 @@ fn sighup_is_ignored_under_nohup() {
 #[test]
 fn a_command_reads_the_terminal_and_gets_ctrl_c_once() {
     let script = "trap 'echo interrupted' INT
-        sh -c 'echo worker $$; exec sleep 60' &
+        nohup sh program 2>&1 &
         while :; do
             read -r line < /dev/tty && echo got $line
             [ \"$line\" != quit ] || exit 3
@@ -144,6 +146,7 @@ fn a_command_reads_the_terminal_and_gets_ctrl_c_once() {
     with_site(async |site| {
         let shell = shell(site, &site.link().await);
         std::fs::write(shell.home().join("ask"), script).expect("write the script");
+        std::fs::write(shell.home().join("program"), PROGRAM).expect("write the script");
         let terminal = nix::pty::openpty(None, None).expect("a terminal");
         let device = nix::unistd::ttyname(&terminal.slave).expect("its name");
         let mut keyboard = File::from(terminal.master);
