@@ -180,8 +180,12 @@ fn revoke_role(call: &Call) -> Result<(), Stop> {
 fn new_password(name: &str, is_interactive: bool) -> Result<String, Stop> {
     let fail = |text: String| Stop::error(BAD_ARGUMENTS, text);
     if !is_interactive {
-        // If standard input is empty, the password is empty, and the server refuses it.
-        return read_password().map_err(|error| fail(format!("failed to read password: {error}")));
+        return match read_password() {
+            // The program that should have supplied it has failed, and anybody could log in.
+            Ok(password) if password.is_empty() => Err(fail("empty password".to_owned())),
+            Ok(password) => Ok(password),
+            Err(error) => Err(fail(format!("failed to read password: {error}"))),
+        };
     }
 
     let ask = |prompt: String| {

@@ -50,6 +50,7 @@ fn a_piped_password_is_the_whole_line() {
     site.ok("etcdctl user add ann:old");
     site.ok(r"printf 'two words\r\n' | etcdctl user passwd ann --interactive=false");
     site.fails(r"printf 'caf\351\n' | etcdctl user passwd ann --interactive=false", &["UTF-8"]);
+    site.fails("false | etcdctl user passwd ann --interactive=false", &["empty password"]);
 
     site.ok("etcdctl auth enable");
     site.fails("etcdctl --user root:a member list", &["authentication failed"]);
