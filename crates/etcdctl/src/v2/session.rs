@@ -50,8 +50,10 @@ pub(crate) fn run(
     let call = Call { call: call.clone(), user: OnceCell::new() };
 
     // Etcdctl 3.4 notices this only after the request, and then succeeds without any output.
+    // Only the commands for keys use the format.
     let format = call.format();
-    if !FORMATS.contains(&format.as_str()) {
+    let is_for_keys = call.path.last().is_some_and(|command| command.arguments.contains("key"));
+    if is_for_keys && !FORMATS.contains(&format.as_str()) {
         return Err(Stop::plain(format_args!("Unsupported output format: {format}")));
     }
 

@@ -20,6 +20,11 @@ const ADD: Command =
     Command::new("add", "<user[:password]>", "create a user", &[], |call| session::run(call, add));
 
 async fn add(call: &Call) -> Result<(), Stop> {
+    // With its invalid bytes replaced, a password would also match others.
+    if std::str::from_utf8(call.bytes(0)).is_err() {
+        return Err(Stop::plain("the name or password is not UTF-8"));
+    }
+
     let (client, name) = client_and_name(call).await?;
     let Credentials { user, password } = credentials(&name, NEW_PASSWORD)?;
     call.in_time(client.add_user(&user, &password)).await.map_err(Stop::plain)?;

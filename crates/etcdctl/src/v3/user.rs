@@ -54,11 +54,22 @@ fn add(call: &Call) -> Result<(), Stop> {
 }
 
 fn name_and_password(call: &Call) -> Result<(String, String), Stop> {
-    let arg = call.arg(0);
-    let given = call.flags.string("new-user-password");
-    if call.flags.is("no-password") || !given.is_empty() {
-        return Ok((arg, given));
+    // With its invalid bytes replaced, a password would also match others.
+    let text = |bytes: &[u8]| {
+        let text = "the name or password is not UTF-8";
+        String::from_utf8(bytes.to_vec()).map_err(|_| Stop::error(BAD_ARGUMENTS, text))
+    };
+    let arg = text(call.bytes(0))?;
+    let given = text(&call.flags.bytes("new-user-password"))?;
+    match (call.flags.is("no-password"), given.is_empty()) {
+        (true, false) => {
+            let text = "--no-password cannot be combined with --new-user-password";
+            return Err(Stop::error(BAD_ARGUMENTS, text));
+        }
+        (true, true) | (false, false) => return Ok((arg, given)),
+        (false, true) => {}
     }
+
     let Some((name, password)) = arg.split_once(':') else {
         let password = new_password(&arg, call.flags.is("interactive"))?;
         return Ok((arg, password));
@@ -66,7 +77,15 @@ fn name_and_password(call: &Call) -> Result<(String, String), Stop> {
     if name.is_empty() {
         return Err(Stop::error(BAD_ARGUMENTS, "empty user name is not allowed"));
     }
-    Ok((name.to_owned(), password.to_owned()))
+    Ok((name.to_owned(), not_empty(password.to_owned())?))
+}
+
+/// An empty password comes from an unset variable or a failed program, and would let anybody log in.
+fn not_empty(password: String) -> Result<String, Stop> {
+    if password.is_empty() {
+        return Err(Stop::error(BAD_ARGUMENTS, "empty password"));
+    }
+    Ok(password)
 }
 
 const DELETE: Command = Command::new("delete", "<name>", "delete a user", &[], delete);
@@ -180,21 +199,14 @@ fn revoke_role(call: &Call) -> Result<(), Stop> {
 fn new_password(name: &str, is_interactive: bool) -> Result<String, Stop> {
     let fail = |text: String| Stop::error(BAD_ARGUMENTS, text);
     if !is_interactive {
-        return match read_password() {
-            // The program that should have supplied it has failed, and anybody could log in.
-            Ok(password) if password.is_empty() => Err(fail("empty password".to_owned())),
-            Ok(password) => Ok(password),
-            Err(error) => Err(fail(format!("failed to read password: {error}"))),
-        };
+        let read = read_password();
+        return not_empty(read.map_err(|error| fail(format!("failed to read password: {error}")))?);
     }
 
     let ask = |prompt: String| {
         ask_password(&prompt).map_err(|error| fail(format!("failed to ask password: {error}")))
     };
-    let password = ask(format!("Password of {name}: "))?;
-    if password.is_empty() {
-        return Err(fail("empty password".to_owned()));
-    }
+    let password = not_empty(ask(format!("Password of {name}: "))?)?;
     if ask(format!("Type password of {name} again for confirmation: "))? != password {
         return Err(fail("given passwords are different".to_owned()));
     }

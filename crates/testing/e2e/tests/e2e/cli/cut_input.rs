@@ -11,6 +11,10 @@ fn input_that_would_be_dropped_is_refused() {
         ("etcdctl get x y secret", 128),
         ("etcdctl role grant-permission r read a b secret", 128),
         ("etcdctl endpoint health http://secret:2379", 128),
+        ("etcdctl user add \"ann:$UNSET\"", 128),
+        ("etcdctl user add ann --no-password --new-user-password secret", 128),
+        (r#"etcdctl user add "$(printf 'ann:secret\377')""#, 128),
+        (r#"ETCDCTL_API=2 etcdctl user add "$(printf 'ann:secret\377')""#, 1),
         ("etcdctl defrag --data-dir d secret", 128),
         ("etcdutl migrate --data-dir d --target-version 3.5 secret", 128),
         (r#"printf '\nput k {"secret": 80}\n\n\n' | etcdctl txn"#, 3),
@@ -37,6 +41,7 @@ fn whole_input_is_accepted() {
     let mut site = Operator::start("whole-input", 1, &[]);
     site.ok(r#"printf '\nput k "one two"\nput l {"port":80}\n\n\n\n \n' | etcdctl txn"#);
     site.ok("etcdctl put m 1 \"$UNSET\" && etcdctl snapshot help");
+    site.ok("ETCDCTL_API=2 etcdctl -o table member list");
 
     // A program may keep its pipe open until it has the result.
     site.ok(r"mkfifo pipe && (exec 9<>pipe; printf '\nput n 1\n\n\n' >&9; etcdctl txn < pipe)");
