@@ -196,15 +196,20 @@ impl Source {
                 "an archive reaches further back: use --from or `etcdutl archive restore`",
             ));
         }
+
+        // The revisions after the one that was found have no timestamp, and may be older too.
+        if found.unknown > 0 {
+            let (first, last) = (found.revision, found.revision + found.unknown);
+            let text =
+                format!("the revision at {time} is not known: it is one of {first} to {last}");
+            return Err(Stop::error(FAILED, text).with_hint(
+                "Go's etcd and --record-authors=false record no times; name a revision instead",
+            ));
+        }
+
         let written =
             (found.unix_ms > 0).then(|| format!(", written at {}", clock.show(found.unix_ms)));
         note(&format!("at {time}: revision {}{}", found.revision, written.unwrap_or_default()));
-        if found.unknown > 0 {
-            note(&format!(
-                "warning: the next {} revisions have no timestamp, and may be older",
-                found.unknown
-            ));
-        }
         Ok(found.revision)
     }
 

@@ -98,6 +98,15 @@ fn v2_users_are_recorded_and_see_their_keys_only() {
 }
 
 #[test]
+fn a_time_among_changes_without_timestamps_is_refused() {
+    let mut site = Operator::start("authors-unknown", 1, &[]);
+    site.ok("etcdctl put k one");
+    site.restart(|spec| spec.set("record-authors", "false"));
+    site.ok("etcdctl put k two");
+    site.fails("etcdctl get k --at $(date -u +%FT%T.%3NZ)", &["it is one of 2 to 3"]);
+}
+
+#[test]
 fn recording_authors_is_optional_and_does_not_reduce_the_value_size_limit() {
     // The same member for both settings: the request ID counts towards the limit, and its encoded
     // size depends on the member ID.
