@@ -7,9 +7,9 @@ mod lowering;
 use std::time::Duration;
 
 use cli::{Call, Command, Stop};
-use etch_client::Client;
-use etch_client::etcdserverpb::DowngradeRequest;
 use etch_client::etcdserverpb::downgrade_request::DowngradeAction;
+use etch_client::etcdserverpb::{DowngradeRequest, DowngradeResponse};
+use etch_client::{Client, Error};
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::Done;
@@ -69,8 +69,15 @@ fn target(call: &Call) -> Result<String, Stop> {
 fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let request = DowngradeRequest { action: action.into(), version: version.clone() };
+        let is_enable = action == DowngradeAction::Enable;
         let response = match session.client.downgrade(request).await {
             Ok(response) => response,
+            // An earlier run has begun the downgrade, and may have failed while it waited.
+            Err(error)
+                if is_enable && is_repeated(&error) && has_version(&session, &version).await =>
+            {
+                DowngradeResponse { header: None, version: version.clone() }
+            }
             Err(error) if error.to_string().contains(INVALID_TARGET) => {
                 return Err(failed(error).with_hint(&explain_target(&session, &version).await));
             }
@@ -84,13 +91,24 @@ fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Res
 
         // The response only means that the downgrade has begun. A Go leader takes seconds to lower
         // the version, and the older release cannot open a data directory before then.
-        if action == DowngradeAction::Enable {
+        if is_enable {
             lowering::wait(&session, &version).await?;
         }
 
         let text = format!("Downgrade {name} success, cluster version {}", response.version);
         session.show(&Done { text, header: response.header, has_fields: false })
     })
+}
+
+/// Whether a server gives this error to a downgrade that it has begun before.
+fn is_repeated(error: &Error) -> bool {
+    [INVALID_TARGET, IN_PROGRESS].iter().any(|text| error.to_string().contains(text))
+}
+
+/// Whether the cluster version is the target.
+async fn has_version(session: &Session, target: &str) -> bool {
+    let minor = cluster_version(&session.client).await.and_then(|cluster| minor_of(&cluster));
+    minor.is_some() && minor == minor_of(target)
 }
 
 /// Reads the cluster version from `/version`, if an endpoint serves that path.

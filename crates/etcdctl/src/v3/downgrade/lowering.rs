@@ -36,10 +36,8 @@ pub(super) async fn wait(session: &Session, target: &str) -> Result<(), Stop> {
             let names = pending.join(", ");
             let text =
                 format!("the downgrade has begun, but {names} did not confirm version {target}");
-            return Err(Stop::error(FAILED, text).with_hint(
-                "start all members, and the downgrade continues; replace a member only when \
-                 `etcdcluster` in its /version is lower",
-            ));
+            let hint = "start all members, and run this command again before you replace one";
+            return Err(Stop::error(FAILED, text).with_hint(hint));
         }
         sleep(POLL_INTERVAL).await;
     }

@@ -77,6 +77,11 @@ fn downgrade_enable_fails_while_a_member_keeps_the_higher_version() {
         "{}",
         done.stderr
     );
+
+    // The advice works.
+    cluster.member_mut(2).restart();
+    cluster.member(0).etcdctl().ok(&["downgrade", "enable", "3.4"]);
+    assert_eq!(versions(cluster.member(2))["etcdcluster"], "3.4.0");
 }
 
 #[test]
