@@ -111,8 +111,21 @@ fn may_be_browser(parts: &Parts) -> bool {
         // WebSocket libraries such as Python's send an `Origin` too, but no `User-Agent`.
         return has(header::USER_AGENT) || !has(header::SEC_WEBSOCKET_KEY);
     }
+
+    // A program that follows our redirect names our own URL as the referrer.
+    let referrer = page_of(parts).and_then(|page| origin_of(page).split_once("://"));
+    let is_referred = has(header::REFERER)
+        && referrer
+            .is_none_or(|(_, authority)| !authority.eq_ignore_ascii_case(authority_of(parts)));
+
     // The `fetch` of Node.js sends a language and a mode. A browser sends the site with the mode.
-    has(header::REFERER) || has(FETCH_SITE) || (has(header::ACCEPT_LANGUAGE) && !has(FETCH_MODE))
+    let has_language = has(header::ACCEPT_LANGUAGE) && !has(FETCH_MODE);
+
+    // Headless Chromium sends no language, but lets no page hide its engine.
+    let agent = parts.headers.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok());
+    let has_engine = agent.is_some_and(|agent| agent.contains("AppleWebKit/"));
+
+    is_referred || has(FETCH_SITE) || has_language || has_engine
 }
 
 fn page_of(parts: &Parts) -> Option<&str> {
@@ -171,6 +184,8 @@ mod tests {
             ("other.test:1", "referer=http://other.test:1/ sec-fetch-site=same-origin"),
             ("other.test:1", &format!("origin=http://other.test:1 user-agent=b {SOCKET}")),
             ("localhost.other.test:1", "accept-language="),
+            ("other.test:1", "user-agent=AppleWebKit/537.36"),
+            ("other.test:1", "referer=http://other.test:1/ accept-language=en"),
         ] {
             let parts = request(host, headers);
             assert!(pages().is_foreign(&parts, true), "{host} {headers}");
@@ -183,6 +198,7 @@ mod tests {
         for (host, headers) in [
             ("any.test", ""),
             ("any.test", "user-agent=Mozilla/5.0"),
+            ("any.test:1", "referer=http://any.test:1/v2/keys//k"),
             ("any.test", "accept-language=* sec-fetch-mode=cors"),
             ("127.0.0.1:1", &format!("origin=http://any.test {SOCKET}")),
             ("[::1]:1", "origin=http://[::1]:1"),
