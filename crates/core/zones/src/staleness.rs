@@ -16,10 +16,10 @@ pub enum Voter {
     Down,
     /// It reports that it has no leader.
     Leaderless,
-    /// It follows a leader, or nothing is known about it.
+    /// It does not respond, or does not tell whether it has a leader.
     MaybeActive,
-    /// It follows a leader that the member does not know as a voter.
-    FollowsStranger,
+    /// It reports a leader other than the member.
+    HasLeader,
 }
 
 /// The age of a member's records. Times are measured on a monotonic clock, from a moment at which
@@ -66,8 +66,9 @@ impl Staleness {
 }
 
 fn others_may_commit(voters: &[Voter]) -> bool {
-    // The membership has changed, so counting the known voters proves nothing.
-    if voters.contains(&Voter::FollowsStranger) {
+    // A leader steps down without a quorum. This one may have voters that the member does not know,
+    // or may refuse only the member's connections.
+    if voters.contains(&Voter::HasLeader) {
         return true;
     }
 
@@ -77,7 +78,7 @@ fn others_may_commit(voters: &[Voter]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Voter::{Down, FollowsStranger, Leaderless, Local, MaybeActive};
+    use super::Voter::{Down, HasLeader, Leaderless, Local, MaybeActive};
     use super::*;
 
     const LIMIT: Duration = Duration::from_secs(30);
@@ -100,7 +101,7 @@ mod tests {
             ("even split", &[Local, Leaderless, MaybeActive, MaybeActive], false),
             ("minority of five", &[Local, Leaderless, MaybeActive, MaybeActive, MaybeActive], true),
             ("no majority of five", &[Local, Leaderless, Down, MaybeActive, MaybeActive], false),
-            ("a voter was replaced", &[Local, Down, FollowsStranger], true),
+            ("a firewall rejects the leader", &[Local, Down, HasLeader], true),
             ("learner of a silent voter", &[MaybeActive], true),
             ("learner, one voter stopped", &[Down, MaybeActive, MaybeActive], true),
             ("learner, two voters stopped", &[Down, Down, Leaderless], false),

@@ -84,19 +84,19 @@ impl Freshness {
     async fn ask_voters(&self, time_limit: Duration) -> Vec<Voter> {
         let deadline = tokio::time::Instant::now() + time_limit;
         let membership = self.member.membership();
-        let known: Vec<NodeId> = membership.voters().map(|voter| voter.id).collect();
-        let others = membership.voters().filter(|voter| voter.id != self.member.local());
+        let local = self.member.local();
+        let others = membership.voters().filter(|voter| voter.id != local);
         let requests: Vec<_> =
             others.map(|voter| (voter, self.member.spawn_status_of(voter.clone()))).collect();
 
         let mut voters = Vec::new();
-        if known.contains(&self.member.local()) {
+        if membership.voters().any(|voter| voter.id == local) {
             voters.push(Voter::Local);
         }
         for (voter, request) in requests {
             voters.push(match timeout_at(deadline, request).await {
                 Ok(Ok(status)) if self.member.is_status_of(voter, &status) => {
-                    responding_voter(&status, &known)
+                    responding_voter(&status, local)
                 }
                 Ok(Err(Silence { is_refused: true, .. })) => Voter::Down,
                 _ => Voter::MaybeActive,
@@ -106,10 +106,10 @@ impl Freshness {
     }
 }
 
-fn responding_voter(status: &PeerStatus, known: &[NodeId]) -> Voter {
+fn responding_voter(status: &PeerStatus, local: NodeId) -> Voter {
     match status.report.as_ref().map(|report| report.leader) {
         Some(0) => Voter::Leaderless,
-        Some(leader) if !known.contains(&NodeId(leader)) => Voter::FollowsStranger,
+        Some(leader) if NodeId(leader) != local => Voter::HasLeader,
         // Go's etcd does not tell a peer who its leader is.
         Some(_) | None => Voter::MaybeActive,
     }
