@@ -53,6 +53,9 @@ pub enum TlsError {
     /// A revocation list is malformed.
     #[error("x509: malformed CRL in {}", .0.display())]
     BadRevocations(PathBuf),
+    /// A file has a malformed revocation list beside intact ones.
+    #[error("a part of the CRL file {} is malformed, and revokes nothing; replace the file", .0.display())]
+    PartialRevocations(PathBuf),
     /// The name of a cipher suite is unknown.
     #[error("unexpected TLS cipher suite {0:?}")]
     UnknownSuite(String),

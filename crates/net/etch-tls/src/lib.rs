@@ -35,6 +35,7 @@ pub use key_blocks::pem_blocks;
 pub use pem::Pem;
 pub use reload::{Watched, certificate_expiries, reload_failures};
 pub use revocable::{Revocable, Revocations};
+pub use revoked::check_revocations;
 pub use self_signed::self_signed;
 pub use server::{Accepted, Acceptor, ServerSettings, server};
 pub use worded::Worded;

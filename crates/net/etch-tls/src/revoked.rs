@@ -8,6 +8,11 @@ use crate::files;
 use crate::key_blocks::pem_blocks;
 use crate::x509::{Certificate, revoked_serials};
 
+const BEGIN: &str = "-----BEGIN ";
+const END: &str = "-----END ";
+/// The length of a full line in a PEM block.
+const PEM_LINE: usize = 64;
+
 /// Identifies a certificate. Serial numbers are unique only among those of one issuer.
 pub(crate) struct Serial {
     issuer: Vec<u8>,
@@ -27,24 +32,7 @@ pub(crate) struct Revoked(BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>);
 impl Revoked {
     /// Reads any number of lists in PEM or DER format.
     pub(crate) fn read(path: &Path) -> Result<Self, TlsError> {
-        let bytes = files::read(path)?;
-        let mut revoked = Self::default();
-
-        // Files that were joined with `cat` may have byte order marks, and lack line breaks.
-        let text = String::from_utf8_lossy(&bytes).replace("-----BEGIN ", "\n-----BEGIN ");
-        let labelled = text.matches("BEGIN X509 CRL").count() + text.matches("BEGIN CRL").count();
-        let is_complete = if labelled == 0 {
-            revoked.add(&bytes)
-        } else {
-            let blocks = pem_blocks(text.as_bytes());
-            let lists = blocks.iter().filter(|(label, _)| label.ends_with("CRL"));
-            let added: usize = lists.map(|(_, der)| usize::from(revoked.add(der))).sum();
-            added >= labelled
-        };
-
-        if revoked.0.is_empty() {
-            return Err(TlsError::BadRevocations(path.to_owned()));
-        }
+        let (revoked, is_complete) = Self::read_intact(path)?;
         // Go's etcd reads only the first list, so it runs with such a file. Refusing the file would
         // also keep the intact lists from taking effect.
         if !is_complete {
@@ -56,14 +44,49 @@ impl Revoked {
         Ok(revoked)
     }
 
-    /// Adds consecutive DER lists. Returns false if one is malformed.
-    fn add(&mut self, mut der: &[u8]) -> bool {
-        while !der.trim_ascii().is_empty() {
-            let Some(list) = revoked_serials(der) else { return false };
-            self.0.entry(list.issuer.to_vec()).or_default().extend(list.serials);
-            der = list.rest;
+    /// Returns the intact lists of a file, and whether nothing else in it may be a list.
+    fn read_intact(path: &Path) -> Result<(Self, bool), TlsError> {
+        let mut revoked = Self::default();
+        let rest = revoked.add_der(&files::read(path)?);
+
+        // Files that were joined with `cat` may have byte order marks, and lack line breaks.
+        let text = String::from_utf8_lossy(&rest);
+        let mut parts = text.split(BEGIN);
+        let mut is_complete = parts.next().is_none_or(is_comment);
+        for part in parts {
+            is_complete &= revoked.add_pem(part);
         }
-        true
+
+        if revoked.0.is_empty() {
+            return Err(TlsError::BadRevocations(path.to_owned()));
+        }
+        Ok((revoked, is_complete))
+    }
+
+    /// Adds the DER lists at any position. Returns the bytes around them.
+    fn add_der(&mut self, mut bytes: &[u8]) -> Vec<u8> {
+        let mut others = Vec::new();
+        while let Some((first, rest)) = bytes.split_first() {
+            if let Some(list) = revoked_serials(bytes) {
+                self.0.entry(list.issuer.to_vec()).or_default().extend(list.serials);
+                bytes = list.rest;
+            } else {
+                others.push(*first);
+                bytes = rest;
+            }
+        }
+        others
+    }
+
+    /// Adds the block in the text from one [`BEGIN`] to the next. Returns false if a list may be lost.
+    fn add_pem(&mut self, part: &str) -> bool {
+        let Some((label, der)) = pem_blocks(format!("{BEGIN}{part}").as_bytes()).pop() else {
+            return false;
+        };
+        let is_read = label.ends_with("CERTIFICATE")
+            || label.ends_with("KEY")
+            || (!der.is_empty() && self.add_der(&der).trim_ascii().is_empty());
+        is_read && part.split_once(END).is_some_and(|(_, after)| is_comment(after))
     }
 
     pub(crate) fn contains(&self, Serial { issuer, number }: &Serial) -> bool {
@@ -74,4 +97,23 @@ impl Revoked {
             None => self.0.values().any(|other| other.contains(number)),
         }
     }
+}
+
+/// Whether text outside the blocks is harmless, like that of `openssl crl -text`. The remains of a
+/// list have control characters, a marker, or a line of Base64.
+fn is_comment(text: &str) -> bool {
+    let mut words = text.split(|it: char| !it.is_ascii_alphanumeric() && !"+/".contains(it));
+    let is_digest = |word: &str| word.chars().all(|it| it.is_ascii_hexdigit());
+    !text.contains(|it: char| it.is_ascii_control() && !it.is_whitespace())
+        && !text.contains(END)
+        && words.all(|word| word.len() < PEM_LINE || is_digest(word))
+}
+
+/// Checks that all of a CRL file can be read.
+///
+/// # Errors
+/// The file is missing, or a part of it is malformed.
+pub fn check_revocations(path: &Path) -> Result<(), TlsError> {
+    let (_, is_complete) = Revoked::read_intact(path)?;
+    if is_complete { Ok(()) } else { Err(TlsError::PartialRevocations(path.to_owned())) }
 }

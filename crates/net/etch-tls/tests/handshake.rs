@@ -427,10 +427,27 @@ async fn every_list_in_a_crl_file_revokes_the_certificates_of_its_issuer() {
     });
     let damaged = "\n-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
 
-    for content in
-        [pem.join("\n").into(), pem.concat().into(), pem.join(damaged).into(), der.concat()]
-    {
+    let [one, two, three] = pem.each_ref().map(String::as_bytes);
+    let commented = format!("Issuer: CN = first\n{}\n{}", "ab".repeat(32), first.pem);
+    let with = |part: &[u8]| [&der[0], part, b"\n", two, &der[2]].concat();
+
+    for (content, is_complete) in [
+        (pem.join("\n").into(), true),
+        (pem.concat().into(), true),
+        (der.concat(), true),
+        (der.join(&b'\n'), true),
+        ([one, &der[1], three].concat(), true),
+        (with(b""), true),
+        (with(commented.as_bytes()), true),
+        (pem.join(damaged).into(), false),
+        (with(&der[0][..40]), false),
+        (with(&one[..100]), false),
+        (with(&one[one.len() - 40..]), false),
+        (with(STANDARD.encode(&der[0]).as_bytes()), false),
+    ] {
         std::fs::write(&file, &content).unwrap();
+        let shown = String::from_utf8_lossy(&content);
+        assert_eq!(tls::check_revocations(&file).is_ok(), is_complete, "{shown}");
         let guarded = server(&first.server("server", &[HOST]), |settings| {
             settings.trusted_ca = Some(bundle.clone());
             settings.revoked = Some(file.clone());
