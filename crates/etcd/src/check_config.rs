@@ -17,10 +17,18 @@ use types::with_causes;
 /// Checks the files, and prints the settings that differ from the defaults.
 pub(crate) fn run(paths: &[String]) -> Result<(), Stop> {
     let mut files = Files::read(paths).map_err(Stop::plain)?;
-    let Checked { config, mut warnings, variables } =
+    let Checked { config, mut warnings, variables, directory } =
         files.check(&crate::default_route_host).map_err(Stop::plain)?;
     if config.archive.is_some() {
         adopt_aws_variables(paths, variables)?;
+    }
+    if let Some(directory) = directory {
+        std::env::set_current_dir(&directory).map_err(|error| {
+            Stop::plain(format_args!(
+                "enter {directory:?}, the working directory of etcd.service: {error}; \
+                 it must exist, and this check must run as the server's user"
+            ))
+        })?;
     }
     warnings.extend(check_start(&config).map_err(|why| Stop::plain(files.locate(&why)))?);
     for warning in warnings {
@@ -58,6 +66,7 @@ fn adopt_aws_variables(paths: &[String], mut variables: Vec<(String, String)>) -
 /// Checks what depends on this machine. Returns a warning, or why a start would fail.
 fn check_start(config: &Config) -> Result<Option<String>, String> {
     startup::check_files(config).map_err(failed)?;
+    startup::check_revocations(config).map_err(failed)?;
     startup::check_listeners(config).map_err(failed)?;
     check_paths(config)?;
     let contents = datadir::inspect(&config.flags.data_dir).map_err(|it| with_causes(&it))?;

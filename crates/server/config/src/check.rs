@@ -3,16 +3,28 @@
 //! Invariants: files pass only if the member would use every setting in them as it is written.
 //! Source:     docs/guides/configuration.md.
 
+mod service;
 mod systemd;
 mod unit;
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 
+use self::service::Service;
 use self::unit::Unit;
 use crate::file::{self, LineError};
-use crate::flags::{self, FLAG};
+use crate::flags::{self, FLAG, Flag};
 use crate::load::{self, ConfigError, Note, NoteLevel, Outcome, Source};
 use crate::settings::Config;
+
+/// Settings in which `$`, `%` and `~` are ordinary characters.
+const FREE_TEXT: [Flag; 5] = [
+    FLAG.console_name,
+    FLAG.initial_cluster_token,
+    FLAG.discovery_token,
+    FLAG.client_cert_allowed_cn,
+    FLAG.peer_cert_allowed_cn,
+];
 
 /// The outcome of a successful check.
 pub struct Checked {
@@ -22,6 +34,8 @@ pub struct Checked {
     pub warnings: Vec<String>,
     /// The variables that systemd would give to the member.
     pub variables: Vec<(String, String)>,
+    /// The directory in which systemd would start the member.
+    pub directory: Option<PathBuf>,
 }
 
 /// The files of one member. Each is read once, because it may be a pipe.
@@ -56,11 +70,13 @@ impl Files {
     /// # Errors
     /// One line for each problem, with its position.
     pub fn check(&mut self, detect_host: &dyn Fn() -> Option<IpAddr>) -> Result<Checked, String> {
-        if matches!(&self.0[..], [only] if !file::has_variables(&only.bytes)) {
+        let paths = Vec::from_iter(self.0.iter().map(|file| file.path.clone()));
+        let service = Service::reading(&paths)?;
+        if service.is_none() && matches!(&self.0[..], [only] if !file::has_variables(&only.bytes)) {
             return self.check_config_file(detect_host);
         }
 
-        let mut unit = Unit::default();
+        let mut unit = Unit::new(service.unwrap_or_default());
         let mut problems = Vec::new();
         for file in &self.0 {
             let found = unit.add_file(&file.bytes).unwrap_or_else(|error| vec![error]);
@@ -70,7 +86,7 @@ impl Files {
             return Err(problems.join("\n"));
         }
         let checked = self.check_unit(&unit, detect_host)?;
-        Ok(Checked { variables: unit.variables(), ..checked })
+        Ok(Checked { variables: unit.variables(), directory: unit.service.directory, ..checked })
     }
 
     fn check_unit(
@@ -78,19 +94,19 @@ impl Files {
         unit: &Unit,
         detect_host: &dyn Fn() -> Option<IpAddr>,
     ) -> Result<Checked, String> {
-        let (mut named, others): (Vec<_>, Vec<_>) =
+        let (mut named, mut others): (Vec<_>, Vec<_>) =
             unit.settings().into_iter().partition(|(flag, _)| flag.name == FLAG.config_file.name);
         if let Some((_, path)) = named.pop() {
+            // The package's defaults are meant to give way.
+            others.retain(|(flag, value)| !unit.inherits(&flag.env_name(), value));
             if !others.is_empty() {
                 let names = Vec::from_iter(others.iter().map(|(flag, _)| flag.name)).join(", ");
                 let why = format!("with --config-file, the server ignores {names}");
                 return Err(self.locate(&why) + &format!("; move that to {path}, or remove it"));
             }
-            self.0 = vec![File::read(&path)?];
+            let path = unit.service.directory.clone().unwrap_or_default().join(path);
+            self.0 = vec![File::read(&path.to_string_lossy())?];
             return self.check_config_file(detect_host);
-        }
-        if others.is_empty() {
-            return Err(self.locate("no setting is given; add lines such as ETCD_NAME=a"));
         }
 
         let mut notes = Vec::new();
@@ -102,6 +118,10 @@ impl Files {
                 "the server would only print its version; remove --version from {}",
                 unit::ARGUMENTS
             ))),
+        });
+        let config = config.map_err(|error| match error {
+            ConfigError::Shadowed { variable } => ConfigError::Verify(unit.conflict(&variable)),
+            other => other,
         });
         self.judge(config, &notes)
     }
@@ -134,6 +154,12 @@ impl Files {
             let list = if note.is_advice { &mut warnings } else { &mut problems };
             list.push(self.describe(note));
         }
+        // Only the first is named, because the defaults of other settings repeat the member's name.
+        let mut effective = config.iter().flat_map(|config| &config.effective);
+        if let Some((name, value)) = effective.find(|(name, value)| is_unexpanded(name, value)) {
+            let why = "has a placeholder, which nothing expands; write the value";
+            problems.push(self.locate(&format!("--{name} {value:?} {why}")));
+        }
         if !problems.is_empty() {
             problems.push(
                 "the server would not use these settings as written; correct or remove them"
@@ -143,13 +169,9 @@ impl Files {
 
         match config {
             Ok(config) if problems.is_empty() => {
-                return Ok(Checked { config, warnings, variables: Vec::new() });
+                return Ok(Checked { config, warnings, variables: Vec::new(), directory: None });
             }
             Ok(_) => {}
-            Err(ConfigError::Shadowed { variable }) => {
-                let why = format!("{variable} contradicts a flag in {}", unit::ARGUMENTS);
-                problems.push(self.locate(&why) + "; remove one of them");
-            }
             Err(error) => problems.push(self.locate(error.to_string().trim_end())),
         }
         Err(problems.join("\n"))
@@ -195,4 +217,14 @@ impl Files {
         };
         Vec::from_iter(self.0.iter().map(of_file)).join(" and ")
     }
+}
+
+/// Whether an effective value was written for a template engine, a shell or a unit to expand.
+/// Passwords are already hidden in it.
+fn is_unexpanded(name: &str, value: &str) -> bool {
+    let is_variable = |it: &str| it.starts_with(|it: char| it.is_alphabetic() || "_(".contains(it));
+    let has_syntax = value.split('$').skip(1).any(is_variable)
+        || value.split([',', '=']).any(|item| item.starts_with('~'))
+        || ["%H", "%m"].iter().any(|specifier| value.contains(specifier));
+    file::is_placeholder(value) || (has_syntax && FREE_TEXT.iter().all(|flag| flag.name != name))
 }

@@ -114,7 +114,8 @@ pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, LineError> {
         if is_placeholder(&value) {
             let message =
                 "value in the configuration file looks like a placeholder; using it as is";
-            notes.push(remark(message, &key, line));
+            // It may be a password. `check-config` has its own rule, for the effective settings.
+            notes.push(Note { is_advice: true, ..remark(message, &key, line) });
         }
         flags.push((flag, value));
     }

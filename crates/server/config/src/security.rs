@@ -190,7 +190,13 @@ impl<'a> Side<'a> {
         let Self { name, prefix, urls, .. } = self;
         let has = [&settings.cert, &settings.key].map(|path| !path.as_os_str().is_empty());
         note_plain(&settings, has != [false; 2], self, notes);
-        let Some(secure) = urls.iter().find(|url| url.scheme().is_tls()) else { return Ok(None) };
+        let names = settings.allowed_hosts.len() + settings.allowed_names.len();
+        let has_rules = settings.revoked.is_some() || names > 0;
+        let Some(secure) = urls.iter().find(|url| url.scheme().is_tls()) else {
+            let message = "rules for client certificates have no effect without an https listener";
+            notes.extend(has_rules.then(|| Note::warn(message).with("kind", *name)));
+            return Ok(None);
+        };
         match has {
             [true, true] => {}
             [false, false] if metrics.contains(secure) => {
@@ -207,8 +213,7 @@ impl<'a> Side<'a> {
             }
             _ => return Err(refusal(TlsError::OnlyOne { key: settings.key, cert: settings.cert })),
         }
-        let names = settings.allowed_hosts.len() + settings.allowed_names.len();
-        if (settings.revoked.is_some() || names > 0) && !settings.asks_for_certificates() {
+        if has_rules && !settings.asks_for_certificates() {
             let message = "rules for client certificates have no effect without --client-cert-auth \
                            or --trusted-ca-file";
             notes.push(Note::warn(message).with("kind", *name));

@@ -13,6 +13,15 @@ use gonet::ListenOptions;
 use crate::error::StartError;
 use crate::{bootstrap, listeners, proxy_mode};
 
+/// Checks that every list in the CRL files can be read. A member starts if one of each file can.
+///
+/// # Errors
+/// A file is missing, or a part of it is malformed.
+pub fn check_revocations(config: &Config) -> Result<(), StartError> {
+    let sides = config.security.clients.iter().chain(&config.security.peers);
+    Ok(sides.filter_map(|side| side.revoked.as_deref()).try_for_each(tls::check_revocations)?)
+}
+
 /// Checks that the listeners can be bound together on this machine. A port that is in use is not an
 /// error, because the member may be running.
 ///

@@ -43,7 +43,7 @@ mod waiting;
 pub use api::audit::{Audit, Audited};
 pub use api::{KeySubject, Subjects};
 pub use bootstrap::ServiceError;
-pub use check::{check_cluster, check_listeners};
+pub use check::{check_cluster, check_listeners, check_revocations};
 pub use error::StartError;
 pub use ready::notify_ready;
 pub use renewal::check_files;

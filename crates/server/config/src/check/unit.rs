@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::service::Service;
 use super::systemd::{self, Assignment};
 use crate::file::{self, LineError};
 use crate::flags::{self, FLAG, Flag};
@@ -23,13 +24,32 @@ const READ_ELSEWHERE: [&str; 10] = [
     "TZ",
 ];
 
-/// The variables of all files; a later file overrides an earlier one.
-#[derive(Default)]
+/// The variables of the unit and of all files; a later one overrides an earlier one.
 pub(super) struct Unit {
+    pub(super) service: Service,
     variables: BTreeMap<String, String>,
 }
 
 impl Unit {
+    pub(super) fn new(service: Service) -> Self {
+        Self { variables: service.variables.clone(), service }
+    }
+
+    /// Whether the unit itself sets a variable to this value.
+    pub(super) fn inherits(&self, name: &str, value: &str) -> bool {
+        self.service.variables.get(name).is_some_and(|own| own == value)
+    }
+
+    /// Explains that a variable and its flag have different values.
+    pub(super) fn conflict(&self, variable: &str) -> String {
+        let remedy = if self.service.variables.contains_key(variable) {
+            "etcd.service sets that variable, so use it in place of the flag"
+        } else {
+            "remove one of them"
+        };
+        format!("{variable} contradicts a flag in {ARGUMENTS}; {remedy}")
+    }
+
     /// Adds the variables of a file, and returns those that the server would not use as written.
     pub(super) fn add_file(&mut self, bytes: &[u8]) -> Result<Vec<LineError>, LineError> {
         let mut problems = Vec::new();
@@ -81,9 +101,6 @@ fn check_variable(name: &str, value: &str) -> Result<(), String> {
     match flag_of(name) {
         // An empty variable changes nothing, and sample files list those of other releases so.
         _ if value.is_empty() || is_for_others => Ok(()),
-        Some(_) if file::is_placeholder(value) => {
-            Err(format!("{name} has a placeholder; render the template, or write the value"))
-        }
         Some(flag) => file::check(flag, name, value),
         None if name == ARGUMENTS => check_arguments(value).map_err(|why| format!("{name}: {why}")),
         None => {

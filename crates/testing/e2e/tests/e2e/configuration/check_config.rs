@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use e2e::{Etcd, Exit, Finished, Program, Sandbox, Spec, TIMEOUT, http};
+use e2e::{Authority, Etcd, Exit, Finished, Program, Sandbox, Spec, TIMEOUT, http};
 
 /// A configuration file. In its text, `HOST` stands for its address and `DIR/` for its directory.
 struct File {
@@ -158,6 +158,60 @@ fn a_setting_that_the_member_would_ignore_fails_the_check() {
     assert_eq!(not_refused(GOOD, &cases), [""; 0]);
 }
 
+#[test]
+fn certificate_rules_without_an_https_listener_fail_the_check() {
+    let cases = [
+        "client-crl-file: c",
+        "peer-crl-file: c",
+        "client-transport-security: {allowed-cn: [a]}",
+        "peer-transport-security: {allowed-hostname: [a]}",
+    ];
+    assert_eq!(not_refused(GOOD, &cases.map(|it| (it, "without an https listener"))), [""; 0]);
+}
+
+#[test]
+fn a_value_that_nothing_expands_fails_the_check() {
+    let yaml = ["name: $NODE", "wal-dir: ~/wal", "data-dir: /tmp/$(id)"];
+    let variables = [
+        "DAEMON_ARGS=\"--data-dir={{dir}}\"",
+        "DAEMON_ARGS='--data-dir=/tmp/${NODE}'",
+        "DAEMON_ARGS=\"--data-dir ~/etcd\"",
+        "ETCD_DATA_DIR=\"~/etcd\"",
+        "ETCD_NAME=%H",
+    ];
+    let cases = Vec::from_iter(yaml.iter().chain(&variables).map(|it| (*it, "has a placeholder")));
+    assert_eq!(not_refused("", &cases), [""; 0]);
+
+    let free = "initial-cluster-token: ~a$b\nwal-dir: DIR/a~1\ndiscovery-config: {token: t, client: \
+                {endpoints: [HOST:1], auth: {username: u, password: '~$a${b'}}}\n";
+    drop(File::new(&format!("{GOOD}{free}")).run("check-config").success());
+}
+
+#[test]
+fn a_malformed_list_in_a_crl_file_fails_the_check_but_not_the_start() {
+    let file = File::new("");
+    let authority = Authority::new(file.sandbox.directory.path(), "ca");
+    let identity = authority.server("server", &[&file.host.to_string()]);
+    file.write(&format!(
+        "{}client-crl-file: DIR/crl\n\
+         client-transport-security: {{cert-file: {:?}, key-file: {:?}, trusted-ca-file: {:?}}}\n",
+        GOOD.replace("http://HOST:2379", "https://HOST:2379"),
+        identity.cert,
+        identity.key,
+        authority.ca
+    ));
+    let crl = file.sandbox.directory.join("crl");
+    authority.write_crl(&crl, 1);
+    drop(file.run("check-config").success());
+
+    let list = std::fs::read(&crl).expect("read");
+    std::fs::write(&crl, [&list, &list[..40]].concat()).expect("write");
+    let checked = file.run("check-config");
+    assert!(checked.stderr.contains("is malformed, and revokes nothing"), "{checked:?}");
+    assert_eq!(checked.exit, Exit::Code(1));
+    file.start();
+}
+
 const VARIABLES: &str = "ETCD_NAME=a\nETCD_LISTEN_PEER_URLS=\"http://HOST:2380\"\n";
 
 #[test]
@@ -198,6 +252,59 @@ fn the_files_of_the_unit_are_checked_together() {
     first.write(include_str!("../../../../../../packaging/etcd.conf"));
     second.write(&format!("DAEMON_ARGS=\"--config-file {}\"\n", yaml.path.display()));
     assert!(check([&first, &second]).stderr.contains("etcd.yml, line 6: unknown key"));
+}
+
+#[test]
+fn the_files_of_the_packages_pass() {
+    let first = File::new(include_str!("../../../../../../packaging/etcd.conf"));
+    let second = File::new(include_str!("../../../../../../packaging/etcd.default"));
+    let mut command =
+        Spec::new(Program::Ours).current_dir(first.sandbox.directory.path()).command();
+    command.arg("check-config").args([&first.path, &second.path]);
+    drop(e2e::etcdctl::run(command, "", TIMEOUT).success());
+}
+
+#[test]
+fn the_files_of_an_installed_unit_are_checked_with_its_variables() {
+    let (file, yaml) = (File::new(""), File::new(GOOD));
+    let root = file.sandbox.directory.path();
+    let unit = concat!(
+        include_str!("../../../../../../packaging/etcd.service"),
+        include_str!("../../../../../../packaging/deb/etcd.service.tail")
+    );
+    let unit = unit.replace("/var/lib/etcd", &root.to_string_lossy());
+    let unit = unit.replace("/etc/default/etcd", &file.path.to_string_lossy());
+    std::fs::write(root.join("etcd.service"), unit).expect("write");
+    let check = |file: &File, text: &str| {
+        file.write(text);
+        let mut command = Spec::new(Program::Ours).command();
+        command.env("SYSTEMD_UNIT_PATH", root).arg("check-config").arg(&file.path);
+        e2e::etcdctl::run(command, "", TIMEOUT)
+    };
+
+    let flag = "DAEMON_ARGS=--data-dir=DIR/data\n";
+    let refused = check(&file, flag);
+    assert!(refused.stderr.contains("etcd.service sets that variable"), "{refused:?}");
+    assert_eq!(refused.exit, Exit::Code(1));
+    drop(check(&File::new(""), flag).success());
+
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").expect("the host name");
+    drop(
+        check(&file, &format!("ETCD_INITIAL_CLUSTER={}=http://localhost:2380\n", host.trim()))
+            .success(),
+    );
+    drop(check(&file, &format!("DAEMON_ARGS=--config-file={}\n", yaml.path.display())).success());
+    drop(check(&file, "# Nothing is set.\n").success());
+    // Relative paths start in the unit's working directory, where this is a file.
+    assert!(check(&file, "ETCD_WAL_DIR=etcd.service\n").stderr.contains("cannot write to wal-dir"));
+
+    let drop_in = "[Service]\nEnvironment=\nEnvironment=ETCD_NAME=%p \\\n 'ETCD_CONSOLE_NAME=a b'";
+    std::fs::create_dir(root.join("etcd.service.d")).expect("create");
+    std::fs::write(root.join("etcd.service.d/override.conf"), drop_in).expect("write");
+    let checked = check(&file, flag);
+    for setting in [r#"--name="etcd""#, r#"--console-name="a b""#] {
+        assert!(checked.stdout.contains(setting), "{checked:?}");
+    }
 }
 
 #[test]
