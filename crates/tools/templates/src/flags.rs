@@ -154,17 +154,14 @@ const FORK_COMMANDS: &[&str] = &[
 /// # Errors
 /// The usage: with exit code 2 after a wrong flag, with 0 after `-help`.
 pub fn confd_flags(args: &[OsString]) -> Result<(Flags, Caller), Stop> {
-    let parse = |args: &[OsString]| {
-        Flags::leading(&CONFD_FLAGS, args)
-            .map_err(|error| Stop::new(BAD_FLAG, format!("{error}\n{}", usage())))
-    };
-    let (mut flags, mut rest) = parse(args)?;
+    let (mut flags, mut rest) = leading_flags(args)?;
     let mut caller = Caller::Confd;
     if let Some(command) = rest.first().filter(|arg| FORK_COMMANDS.iter().any(|it| arg == it)) {
         // The fork has no v2.
         let backend = if command == "etcd" { "etcdv3".into() } else { command.clone() };
         let before = &args[..args.len() - rest.len()];
-        (flags, rest) = parse(&[&["-backend".into(), backend], before, &rest[1..]].concat())?;
+        (flags, rest) =
+            leading_flags(&[&["-backend".into(), backend], before, &rest[1..]].concat())?;
         caller = Caller::Fork;
     }
     if flags.is("help") {
@@ -175,10 +172,25 @@ pub fn confd_flags(args: &[OsString]) -> Result<(Flags, Caller), Stop> {
     }
     if let Some(arg) = rest.first() {
         // It would hide all later flags, such as -noop.
-        let text = format!("{arg:?} is not a flag; write a boolean flag as -watch or -watch=false");
+        let text =
+            format!("{arg:?} is not a flag; write a boolean flag as -watch or -watch=false\n");
         return Err(Stop::new(BAD_FLAG, text));
     }
     Ok((flags, caller))
+}
+
+/// Returns the flags at the start of `args`, and the rest. An empty argument that is not a flag's
+/// value is skipped: scripts pass one for an unset variable, as in `"$EXTRA"`.
+fn leading_flags(args: &[OsString]) -> Result<(Flags, Vec<OsString>), Stop> {
+    let mut args = args.to_vec();
+    loop {
+        let (flags, rest) = Flags::leading(&CONFD_FLAGS, &args)
+            .map_err(|error| Stop::new(BAD_FLAG, format!("{error}\n{}", usage())))?;
+        if rest.first().is_none_or(|arg| !arg.is_empty()) {
+            return Ok((flags, rest));
+        }
+        args.remove(args.len() - rest.len());
+    }
 }
 
 fn usage() -> String {
@@ -218,6 +230,15 @@ mod tests {
     }
 
     #[test]
+    fn empty_arguments_are_skipped_unless_they_are_values() {
+        for line in ["-prefix  -noop ", " -prefix   -noop", " etcd  -prefix  -noop "] {
+            let (flags, _) = parse(line).unwrap();
+            assert!(flags.is("noop") && flags.is_given("prefix"), "{line}");
+            assert_eq!(flags.string("prefix"), "", "{line}");
+        }
+    }
+
+    #[test]
     fn errors_and_help_print_the_usage() {
         for (line, code, text) in [
             ("-bogus", 2, "flag provided but not defined: -bogus\nUsage of confd:\n"),
@@ -228,6 +249,7 @@ mod tests {
         ] {
             let stop = parse(line).unwrap_err();
             assert!(stop.code() == code && stop.text().starts_with(text), "{line}: {stop:?}");
+            assert!(stop.text().ends_with('\n'), "{line}");
         }
     }
 }
