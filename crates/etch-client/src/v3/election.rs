@@ -12,7 +12,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use super::etcdserverpb::Compare;
 use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
-use super::queue::{Turn, oldest, wait_for_event};
+use super::queue::{Turn, oldest, wait_for_event, watch_after};
 use super::{Client, Error, Event, Session, contender, op};
 use crate::debug::debug_only;
 
@@ -130,17 +130,16 @@ impl Observer {
             return Ok(event.kv.unwrap_or_default());
         }
         loop {
-            let mut found = self.client.range(oldest(&self.prefix)).await?;
-            let start = found.header.unwrap_or_default().revision + 1;
-            if let Some(leader) = found.kvs.pop() {
+            let found = self.client.range(oldest(&self.prefix)).await?;
+            if let Some(leader) = found.kvs.first() {
                 let responses =
-                    self.client.watch(op::watch(&leader.key, 0)).after(start - 1).into_stream();
+                    watch_after(&self.client, op::watch(&leader.key, 0), &found).into_stream();
                 let events = responses.map_ok(|response| stream::iter(response.events).map(Ok));
                 self.changes = events.try_flatten().boxed();
-                return Ok(leader);
+                return Ok(leader.clone());
             }
-            let candidates = op::watch_prefix(&self.prefix, start);
-            wait_for_event(&self.client, candidates, EventType::Put).await?;
+            let candidates = op::watch_prefix(&self.prefix, 0);
+            wait_for_event(watch_after(&self.client, candidates, &found), EventType::Put).await?;
         }
     }
 }

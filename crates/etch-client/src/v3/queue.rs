@@ -19,7 +19,7 @@ use super::etcdserverpb::range_request::{SortOrder, SortTarget};
 use super::etcdserverpb::{Compare, RangeRequest, ResponseHeader, WatchCreateRequest};
 use super::messages::response_op::Response;
 use super::mvccpb::event::EventType;
-use super::{Client, Error, Operation, Session, Txn, compare, op};
+use super::{Client, Error, Listing, Operation, RangeResponse, Session, Txn, Watcher, compare, op};
 use crate::owned_task::OwnedTask;
 
 /// The interval between attempts of a background request.
@@ -99,8 +99,8 @@ impl Queue {
                 if found != known {
                     return found;
                 }
-                let watch = op::watch(&self.key, own.header.unwrap_or_default().revision + 1);
-                if let Ok(Some(found)) = wait_for_event(&self.client, watch, awaited).await {
+                let watcher = watch_after(&self.client, op::watch(&self.key, 0), &own);
+                if let Ok(Some(found)) = wait_for_event(watcher, awaited).await {
                     return found;
                 }
             }
@@ -120,14 +120,16 @@ impl QueueEntry {
             ..oldest(prefix)
         };
         loop {
-            let found = client.range(own_and_previous.clone()).await?;
+            let mut found = client.range(own_and_previous.clone()).await?;
             let header = found.header.unwrap_or_default();
             if found.kvs.first().is_none_or(|own| own.key != key) {
                 return Err(Error::SessionExpired);
             }
-            let Some(previous) = found.kvs.get(1) else { return Ok(header) };
-            let watch = op::watch(&previous.key, header.revision + 1);
-            wait_for_event(client, watch, EventType::Delete).await?;
+
+            found.kvs.remove(0);
+            let Some(previous) = found.kvs.first() else { return Ok(header) };
+            let watcher = watch_after(client, op::watch(&previous.key, 0), &found);
+            wait_for_event(watcher, EventType::Delete).await?;
         }
     }
 
@@ -183,15 +185,24 @@ impl Turn {
     }
 }
 
-/// Returns the create revision in the first event of this type, or `None` if the watch is cancelled
-/// before, for example by a compaction. The watch must start right after the revision of a read.
-pub(super) async fn wait_for_event(
+/// Watches a range after `read`, which has all of its pairs. They let the watcher detect a replaced
+/// cluster even if that has passed the revision.
+pub(super) fn watch_after(
     client: &Client,
     request: WatchCreateRequest,
+    read: &RangeResponse,
+) -> Watcher {
+    let mut listing = Listing::default();
+    listing.add(read);
+    client.watch(request).after_listing(listing)
+}
+
+/// Returns the create revision in the first event of this type, or `None` if the watch is cancelled
+/// before, for example by a compaction.
+pub(super) async fn wait_for_event(
+    mut watcher: Watcher,
     awaited: EventType,
 ) -> Result<Option<i64>, Error> {
-    let read_at = request.start_revision - 1;
-    let mut watcher = client.watch(request).after(read_at);
     loop {
         let response = watcher.next().await?;
         let event = response.events.into_iter().find(|event| event.r#type() == awaited);

@@ -316,6 +316,36 @@ fn etcdctl_wait_finds_its_value_in_a_cluster_that_has_passed_its_revision() {
 }
 
 #[test]
+fn a_lock_holder_or_waiter_fails_in_a_cluster_that_has_passed_its_revision() {
+    for old in ["put x 1", "put l/holder 1"] {
+        let new = "put x 1; put x 2; put x 3";
+        let (exit, log) = across_a_replacement(old, "lock l --ttl 600 sleep 60", new);
+        assert!(exit != Exit::Code(0) && log.contains("lost"), "{old}: {log}");
+    }
+}
+
+#[test]
+fn an_observer_finds_the_leader_of_a_cluster_that_has_passed_its_revision() {
+    for (old, new) in [
+        ("put e/a old", "put e/b new; put x 1"),
+        ("put x 1", "put e/b new; put x 1"),
+        // As after a restore, the histories have the old leader in common.
+        ("put e/a old; put x 1", "put e/a old; del e/a; put e/b new"),
+    ] {
+        let mut site = Site::start(Program::Ours);
+        site.run(old);
+        let command = site.etcdctl().command(&["elect", "--listen", "e"]);
+        let mut tool = Process::spawn("elect", command, &site.cluster.directory().join("tool.log"));
+        e2e::metrics::wait_for(site.cluster.member(0).client(), "mvcc_watcher_total 1\n");
+
+        tool.signal(Signal::SIGSTOP);
+        site.start_over(new);
+        tool.signal(Signal::SIGCONT);
+        tool.wait_log("e/b\nnew");
+    }
+}
+
+#[test]
 fn an_initial_watch_continues_across_a_restart() {
     let mut site = Site::start(Program::Ours);
     site.run("put m/a 1; put m/b 1");
