@@ -62,18 +62,19 @@ fn run(call: &Call) -> Result<(), Stop> {
     if command.is_empty() && call.flags.is_given("ttl") {
         return fail("--ttl needs a command: write elect NAME PROPOSAL -- COMMAND");
     }
+    let name = super::lock::name(call)?;
     let ttl = if command.is_empty() { TTL_SECONDS } else { call.flags.number("ttl") };
     session::run(call, async |session: Session| {
         if is_listener {
             let mut ended = session::interrupted()?;
             return tokio::select! {
-                stopped = listen(&session) => stopped,
+                stopped = listen(&session, name) => stopped,
                 _ = ended.wait() => Ok(()),
             };
         }
         let mut signals = Signals::catch(Addressee::OwnProcess)?;
         let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
-        let led = lead(&session, &lease, command, &mut signals).await;
+        let led = lead(&session, &lease, name, command, &mut signals).await;
         super::lock::close(lease, led).await
     })
 }
@@ -87,9 +88,8 @@ impl From<Error> for Stopped {
     }
 }
 
-async fn listen(session: &Session) -> Result<(), Stop> {
-    let name = session.call.arg(0);
-    let observed = Election::observe(&session.client, &name, |leader| {
+async fn listen(session: &Session, name: &str) -> Result<(), Stop> {
+    let observed = Election::observe(&session.client, name, |leader| {
         let response = RangeResponse { kvs: vec![leader.clone()], count: 1, ..Default::default() };
         session.show(&response).map_err(Stopped)
     });
@@ -100,12 +100,12 @@ async fn listen(session: &Session) -> Result<(), Stop> {
 async fn lead(
     session: &Session,
     lease: &Lease,
+    name: &str,
     command: &[OsString],
     signals: &mut Signals,
 ) -> Result<End, Stop> {
-    let name = session.call.arg(0);
     let election = tokio::select! {
-        election = Election::campaign(lease, &name, session.call.bytes(1)) => {
+        election = Election::campaign(lease, name, session.call.bytes(1)) => {
             election.map_err(|error| super::lock::not_won(error, lease, EXPIRED))?
         }
         _ = signals.next_stop(drop) => return Err(Stop::error(FAILED, "context canceled")),
@@ -128,8 +128,5 @@ async fn lead(
         return Ok(End::Succeeded);
     }
     session.show(&response)?;
-    tokio::select! {
-        _ = signals.next_stop(drop) => Ok(End::Interrupted),
-        () = lease.expired() => Err(Stop::error(FAILED, EXPIRED)),
-    }
+    super::lock::hold_until_stopped(lease, election.lost(), EXPIRED, signals).await
 }

@@ -50,14 +50,14 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = "lock takes a lock name argument and an optional command to execute";
         return Err(Stop::error(BAD_ARGUMENTS, text));
     }
+    let name = name(call)?;
     session::run(call, async |session: Session| {
         let mut signals = Signals::catch(Addressee::OwnProcess)?;
         let ttl = session.call.flags.number("ttl");
         let lease = Lease::new(&session.client, ttl).await.map_err(failed)?;
-        let name = session.call.arg(0);
         let lock = tokio::select! {
-            lock = Lock::acquire(&lease, &name) => lock.map_err(|it| not_won(it, &lease, LOST)),
-            stop = timeout::expire(&session, &name, lease.lease()) => Err(stop),
+            lock = Lock::acquire(&lease, name) => lock.map_err(|it| not_won(it, &lease, LOST)),
+            stop = timeout::expire(&session, name, lease.lease()) => Err(stop),
             _ = signals.next_stop(drop) => Err(Stop::error(FAILED, "context canceled")),
         };
         let held = async { hold(&session, &lease, lock?, &mut signals).await }.await;
@@ -65,12 +65,24 @@ fn run(call: &Call) -> Result<(), Stop> {
     })
 }
 
-/// Why a lock or leadership is given up, if nothing has failed.
+/// Returns the name of a lock or election. With its invalid bytes replaced, it would be another
+/// name than Go's clients use, and not exclude them.
+pub(super) fn name(call: &Call) -> Result<&str, Stop> {
+    let bytes = call.bytes(0);
+    str::from_utf8(bytes).map_err(|_| {
+        let text = format!("the name {} is not UTF-8; use one that is", cli::escape(bytes));
+        Stop::error(BAD_ARGUMENTS, text)
+    })
+}
+
+/// Why a lock or leadership is given up, if no request or command has failed.
 pub(super) enum End {
     /// There is no command, and a signal has arrived.
     Interrupted,
     /// The command has exited with 0 in time.
     Succeeded,
+    /// There is no command, and the key is gone. `expired` is the message if the lease is gone too.
+    KeyGone { expired: &'static str },
 }
 
 /// Revokes the lease, which deletes the key. An earlier failure takes precedence.
@@ -81,6 +93,10 @@ pub(super) async fn close(lease: Lease, result: Result<End, Stop>) -> Result<(),
     let closed = closed.unwrap_or(Err(Error::DeadlineExceeded { last: None }));
 
     match (result?, closed) {
+        (End::KeyGone { .. }, Ok(())) => {
+            Err(Stop::error(FAILED, "the key was deleted, so another process may have taken over"))
+        }
+        (End::KeyGone { expired }, Err(_)) => Err(Stop::error(FAILED, expired)),
         (_, Ok(())) => Ok(()),
         (End::Interrupted, Err(error)) => Err(failed(error)),
         // The lease cannot have expired yet, so somebody revoked it while the command ran.
@@ -135,8 +151,20 @@ async fn hold(
     if lease.expired().now_or_never().is_none() {
         session.show(&response)?;
     }
+    hold_until_stopped(lease, lock.lost(), "session expired", signals).await
+}
+
+/// Holds a lock or leadership without a command. `expired` is the message for the end of the lease.
+pub(super) async fn hold_until_stopped(
+    lease: &Lease,
+    lost: impl Future<Output = ()>,
+    expired: &'static str,
+    signals: &mut Signals,
+) -> Result<End, Stop> {
     tokio::select! {
+        biased;
+        () = lease.expired() => Err(Stop::error(FAILED, expired)),
+        () = lost => Ok(End::KeyGone { expired }),
         _ = signals.next_stop(drop) => Ok(End::Interrupted),
-        () = lease.expired() => Err(Stop::error(FAILED, "session expired")),
     }
 }
