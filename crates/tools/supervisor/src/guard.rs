@@ -9,8 +9,8 @@ use nix::unistd::Pid;
 
 use crate::process::{Process, Scope, shell};
 
-/// It reads two lines: the seconds until the deadline and the mark, if any; and the ID to kill, if
-/// any, which is negative for a process group.
+/// It reads two lines: the seconds until the deadline, the mark and the daemons, if any; and the ID
+/// to kill, if any, which is negative for a process group.
 const SCRIPT: &str = include_str!("guard.sh");
 
 /// When a guard kills a job, and how it finds the job's orphans.
@@ -19,6 +19,8 @@ pub(crate) struct Deadline<'a> {
     pub(crate) time: Instant,
     /// The name of an environment variable that only the job's processes have.
     pub(crate) mark: &'a str,
+    /// These processes and their descendants have the mark too, but are spared.
+    pub(crate) daemons: &'a [Pid],
 }
 
 /// A shell that sends SIGTERM to a child, and SIGKILL after ten seconds, when this is dropped or
@@ -74,9 +76,10 @@ impl Guard {
             command.env("ETCDCTL_GUARD", SCRIPT);
             command.stdin(reader.try_clone()?).stdout(Stdio::null()).stderr(Stdio::null());
             let shell = Box::new(Process::spawn(command, Scope::Group)?);
-            if let Some(Deadline { time, mark }) = deadline {
+            if let Some(Deadline { time, mark, daemons }) = deadline {
                 let left = time.saturating_duration_since(Instant::now());
                 write!(input, "{:.3} {mark}", left.as_secs_f64())?;
+                daemons.iter().try_for_each(|id| write!(input, " {id}"))?;
             }
             writeln!(input)?;
             Ok(Self { shell, input, _reader: reader })

@@ -1,7 +1,9 @@
 # Lists of IDs are split into words on purpose.
 # shellcheck shell=sh disable=SC2046,SC2086,SC2034
 trap '' HUP INT QUIT TERM
-read -r seconds mark && read -r ids || exit
+# The inherited PATH is meant for the command, and may lack the standard tools.
+PATH=/usr/bin:/bin${PATH:+:$PATH}
+read -r seconds mark daemons && read -r ids || exit
 # /proc may be missing, or belong to another PID namespace.
 read -r self rest < /proc/self/stat
 
@@ -26,24 +28,15 @@ tree() {
     done
 }
 
-# Sets $session to that of a process. The fields follow its name, which may contain spaces.
-read_session() {
-    stat=
-    read -r stat < /proc/"$1"/stat
-    set -- ${stat##*) }
-    session=$4
-}
-
-# Prints the processes that have the job's mark, even if their parents have exited. Those in
-# another session are daemons.
+# Prints the processes that have the job's mark, even if their parents have exited, except daemons.
 marked() {
     [ -n "$mark" ] && [ "$self" = $$ ] || return
-    read_session $$
-    own=$session
-    for file in $(grep -l "$mark=" /proc/[0-9]*/environ); do
+    files=$(grep -l "$mark=" /proc/[0-9]*/environ)
+    # The daemons are listed last, so that this includes any new child that the search has found.
+    spared=$(printf ' %s ' $(tree $daemons))
+    for file in $files; do
         file=${file#/proc/}
-        read_session "${file%/*}"
-        [ "$session" != "$own" ] || echo "${file%/*}"
+        case $spared in *" ${file%/*} "*) ;; *) echo "${file%/*}" ;; esac
     done
 }
 

@@ -2,15 +2,18 @@
 //!
 //! It stays in our process group, so that it can use the terminal. Its descendants are therefore
 //! found through their parents, whichever group they are in. Only a daemon leaves the job: a process
-//! that has a session of its own, and whose parent has exited.
+//! that has a session of its own, and whose parent has exited. A signal that kills a parent makes its
+//! child look the same, so a stop spares only the daemons that were known before it.
 //!
 //! Source:     decision 0060.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::io;
-use std::process::Command;
-use std::time::{Instant, SystemTime};
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::{Command, ExitStatus};
+use std::time::{Duration, Instant, SystemTime};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpgid, getsid};
@@ -20,15 +23,23 @@ use tokio::time::sleep;
 use crate::guard::{Deadline, Guard};
 use crate::process::{POLL_INTERVAL, Process, Scope};
 
+/// The interval between two searches for daemons. A signal to our process group, or the command's
+/// exit, is noticed in much less time.
+const DAEMON_INTERVAL: Duration = Duration::from_millis(200);
+
 /// A child and its descendants. Every later child of this process counts as one of them.
 pub struct Job {
     process: Process,
     guard: RefCell<Option<Guard>>,
+    deadline: Cell<Instant>,
     /// An environment variable by which the guard recognises orphans, which it cannot adopt.
     mark: String,
     /// The children that this process had before, for example from a shell that called `exec`.
     unrelated: Vec<Pid>,
-    /// The processes at the first stop. They do not become daemons when it ends their parents.
+    /// The children that were detached in two searches in a row.
+    daemons: RefCell<Vec<Pid>>,
+    /// The processes that a stop has found. They never become daemons. Later ones may, because the
+    /// command's cleanup may start a daemon again.
     stopped: RefCell<Vec<Pid>>,
     /// The signal that has asked the job to stop. SIGTERM overrides others.
     stop_signal: Cell<Option<Signal>>,
@@ -48,13 +59,15 @@ impl Job {
         let mark = format!("ETCH_JOB_{}_{}", Pid::this(), now.as_nanos());
         command.env(&mark, "1");
 
-        let deadline = Deadline { time: deadline, mark: &mark };
-        let (process, guard) = Guard::spawn(command, Scope::Process, Some(deadline))?;
+        let guarded = Deadline { time: deadline, mark: &mark, daemons: &[] };
+        let (process, guard) = Guard::spawn(command, Scope::Process, Some(guarded))?;
         Ok(Self {
             process,
             guard: RefCell::new(guard),
+            deadline: Cell::new(deadline),
             mark,
             unrelated,
+            daemons: RefCell::default(),
             stopped: RefCell::default(),
             stop_signal: Cell::default(),
         })
@@ -68,17 +81,41 @@ impl Job {
 
     /// Replaces the guard by one with this deadline.
     pub fn set_deadline(&self, deadline: Instant) {
-        let Some(previous) = self.guard.take() else { return };
-        let id = (!self.process.is_gone()).then(|| self.process.id());
-        self.guard.replace(Guard::attach(id, Deadline { time: deadline, mark: &self.mark }));
-        previous.dismiss();
+        self.deadline.set(deadline);
+        self.replace_guard();
+    }
+
+    /// Keeps track of the daemons, so that a stop spares them. Poll it while the job runs.
+    pub async fn track_daemons(&self) -> Infallible {
+        let mut previous = Vec::new();
+        loop {
+            sleep(DAEMON_INTERVAL).await;
+            let mut daemons = self.daemons.borrow().clone();
+            daemons.retain(|&id| getsid(Some(id)).is_ok());
+
+            let mut detached = self.children();
+            detached.retain(|&id| {
+                id != self.process.id() && !daemons.contains(&id) && self.is_detached(id)
+            });
+
+            // The first sighting may be the effect of a signal that we have not handled yet.
+            daemons.extend(detached.iter().filter(|id| previous.contains(*id)));
+            previous = detached;
+
+            if *self.daemons.borrow() != daemons {
+                self.daemons.replace(daemons);
+                self.replace_guard();
+            }
+        }
     }
 
     /// Sends a signal to all processes: the command may be a script that waits for a program.
     pub fn stop(&self, signal: Signal) {
-        let processes = self.processes();
-        self.record(signal, &processes);
-        send(&processes, signal);
+        self.record(signal);
+        send(&self.claim(), signal);
+
+        // A process may have started another one before the signal reached it.
+        self.claim();
     }
 
     /// Sends SIGTERM to all processes, unless they have got it. Some programs take a second one as
@@ -92,7 +129,8 @@ impl Job {
     /// Records a signal that the terminal has sent to our process group. The command may handle it
     /// and continue, so its other processes are left alone.
     pub fn record_typed(&self, signal: Signal) {
-        self.record(signal, &self.processes());
+        self.record(signal);
+        self.claim();
     }
 
     /// Whether the job was asked to stop.
@@ -102,7 +140,13 @@ impl Job {
     }
 
     /// Sends SIGTERM to the processes that are not stopping yet. Call it when the command has exited.
-    pub fn stop_leftovers(&self) {
+    pub fn stop_leftovers(&self, status: ExitStatus) {
+        // Another signal than ours has cut the command's cleanup short.
+        let ours = self.stop_signal.get().map(|signal| signal as i32);
+        if status.signal().is_some_and(|signal| Some(signal) != ours) {
+            self.claim();
+        }
+
         match self.stop_signal.get() {
             None => self.stop(Signal::SIGTERM),
             Some(Signal::SIGTERM) => {}
@@ -131,19 +175,36 @@ impl Job {
     /// blocked on disk I/O, or belongs to another user.
     pub async fn kill(&self) {
         // A process may start another one before the signal reaches it.
-        while !self.is_gone() {
-            let processes = self.processes();
-            self.stopped.borrow_mut().clone_from(&processes);
-            send(&processes, Signal::SIGKILL);
+        while !(self.claim().is_empty() && self.is_gone()) {
+            send(&self.claim(), Signal::SIGKILL);
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn record(&self, signal: Signal, processes: &[Pid]) {
-        // Later processes may be daemons that the command's cleanup starts again.
-        if !self.is_stopping() {
-            self.stopped.replace(processes.to_vec());
+    fn replace_guard(&self) {
+        let Some(previous) = self.guard.take() else { return };
+        let id = (!self.process.is_gone()).then(|| self.process.id());
+        let daemons = self.daemons.borrow();
+        let deadline = Deadline { time: self.deadline.get(), mark: &self.mark, daemons: &daemons };
+        self.guard.replace(Guard::attach(id, deadline));
+        previous.dismiss();
+    }
+
+    /// Returns all processes but the known daemons, and keeps them from becoming daemons.
+    fn claim(&self) -> Vec<Pid> {
+        // A parent may die during the walk. Its children are then found in the second one, as ours.
+        for _ in 0..2 {
+            let mut children = self.children();
+            children.retain(|id| !self.daemons.borrow().contains(id));
+            self.stopped.borrow_mut().extend(children);
+
+            let processes = self.processes();
+            self.stopped.borrow_mut().extend(processes);
         }
+        self.processes()
+    }
+
+    fn record(&self, signal: Signal) {
         if self.stop_signal.get() != Some(Signal::SIGTERM) {
             self.stop_signal.set(Some(signal));
         }
@@ -173,20 +234,31 @@ impl Job {
 
     fn orphans(&self) -> Vec<Pid> {
         // The IDs of processes that have exited may be reused.
-        let mut stopped = self.stopped.borrow_mut();
-        stopped.retain(|&id| getsid(Some(id)).is_ok());
+        let mut seen = BTreeSet::new();
+        self.stopped.borrow_mut().retain(|&id| seen.insert(id) && getsid(Some(id)).is_ok());
 
+        if platform::IS_PORTABLE {
+            return self.stopped.borrow().iter().rev().copied().collect();
+        }
+        let mut children = self.children();
+        children.retain(|&id| !self.is_detached(id));
+        children
+    }
+
+    /// Returns those of our children that are the command or descend from it.
+    fn children(&self) -> Vec<Pid> {
         // Only on Linux do orphans become our children.
         if platform::IS_PORTABLE {
-            return stopped.iter().rev().copied().collect();
+            return Vec::new();
         }
         let guard = self.guard.borrow().as_ref().map(Guard::id);
         let mut children = platform::children(Pid::this()).unwrap_or_default();
-        children.retain(|id| {
-            let is_daemon = getsid(Some(*id)) != getsid(None) && !stopped.contains(id);
-            !is_daemon && !self.unrelated.contains(id) && Some(*id) != guard
-        });
+        children.retain(|id| !self.unrelated.contains(id) && Some(*id) != guard);
         children
+    }
+
+    fn is_detached(&self, child: Pid) -> bool {
+        getsid(Some(child)) != getsid(None) && !self.stopped.borrow().contains(&child)
     }
 }
 

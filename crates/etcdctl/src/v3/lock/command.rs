@@ -181,6 +181,7 @@ impl Tenure<'_> {
     async fn finish(&self, job: &Job, signals: &mut Signals) -> Ending {
         let status = tokio::select! {
             never = forward_all(job, signals) => match never {},
+            never = job.track_daemons() => match never {},
             status = job.process().wait() => status,
         };
         // Ctrl-C reaches both processes at once, so the exit may be noticed first.
@@ -189,9 +190,10 @@ impl Tenure<'_> {
             return Ending::Complete;
         }
 
-        job.stop_leftovers();
+        job.stop_leftovers(status);
         let exited = tokio::select! {
             never = forward_all(job, signals) => match never {},
+            never = job.track_daemons() => match never {},
             exited = timeout(self.kill_timeout, job.wait_all()) => exited,
         };
         if exited.is_ok() {

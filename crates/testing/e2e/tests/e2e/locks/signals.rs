@@ -93,8 +93,57 @@ fn a_script_that_is_killed_takes_its_program_with_it() {
     }
     with_site(async |site| {
         let shell = shell(site, &site.link().await);
-        let line = "lock l -- sh -c 'echo $$ > script; sh program; true'";
-        assert_stops(&shell, line, |_| drop(shell.ok("kill -KILL $(cat script)")));
+        for program in ["sh program", "setsid sh program"] {
+            let line = format!("lock l -- sh -c 'echo $$ > script; {program}; true'");
+            assert_stops(&shell, &line, |_| drop(shell.ok("kill -KILL $(cat script)")));
+        }
+        Ok(())
+    });
+}
+
+/// A signal to the whole process group may end the script before `etcdctl` runs again.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_program_in_another_session_is_stopped_although_its_script_dies_first() {
+    if platform::IS_PORTABLE {
+        return;
+    }
+    with_site(async |site| {
+        let shell = shell(site, &site.link().await);
+        let line =
+            "lock l --ttl 3 -- sh -c 'echo script $$; echo $$ > script; setsid sh program; true'";
+        for signal in [SIGTERM, Signal::SIGKILL] {
+            assert_stops(&shell, line, |holder| {
+                holder.signal(Signal::SIGSTOP);
+                shell.ok("kill $(cat script)");
+                eventually("its exit", TIMEOUT, || (!is_alive(holder, "script")).then_some(()));
+
+                holder.signal(signal);
+                if signal == SIGTERM {
+                    holder.signal(Signal::SIGCONT);
+                }
+            });
+        }
+        Ok(())
+    });
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_daemon_that_the_cleanup_starts_is_left_alone() {
+    let script = "trap 'sleep 0.5; setsid -f sh daemon; echo daemon $(cat fifo); exit 1' TERM
+        sh program & wait";
+    with_site(async |site| {
+        let shell = shell(site, &site.link().await);
+        shell.ok("mkfifo fifo; echo 'echo $$ > fifo; exec timeout 60 cat fifo' > daemon");
+        std::fs::write(shell.home().join("backup"), script).expect("write the script");
+
+        assert_stops(&shell, "lock l sh backup", |holder| {
+            holder.signal(SIGTERM);
+            holder.wait(TIMEOUT);
+            assert!(is_alive(holder, "daemon"));
+        });
+        shell.ok("true > fifo");
         Ok(())
     });
 }
@@ -110,8 +159,10 @@ fn a_daemon_outlives_the_command_however_that_ends() {
         std::fs::write(shell.home().join("start"), script).expect("write the script");
 
         for signal in [None, Some(SIGTERM), Some(Signal::SIGKILL)] {
-            let rest = if signal.is_some() { "sleep 60" } else { "true" };
-            let mut holder = shell.start(&format!("etcdctl lock l --ttl 2 sh start {rest}"));
+            // A stop spares only a daemon that has been detached for some time.
+            let rest = signal.map_or("echo ready", |_| "sh -c 'sleep 1; echo ready; sleep 60'");
+            let mut holder = shell.start(&format!("etcdctl lock l --ttl 2 -- sh start {rest}"));
+            holder.wait_log("ready");
             assert!(is_alive(&holder, "daemon"));
             signal.into_iter().for_each(|signal| holder.signal(signal));
 

@@ -81,6 +81,25 @@ fn a_command_stops_before_its_lock_expires_if_etcdctl_is_killed() {
 }
 
 #[test]
+fn the_command_of_a_paused_etcdctl_stops_although_its_path_has_no_tools() {
+    with_site(async |site| {
+        let shell = shell(site, &site.link().await);
+        shell.ok("mkfifo fifo");
+        let etcdctl = Program::OurEtcdctl.path();
+        let script = "echo worker $$; echo path $PATH.; read line < fifo";
+        let line =
+            format!("env PATH=/none {} lock l --ttl 2 -- /bin/sh -c '{script}'", etcdctl.display());
+        let mut holder = shell.start(&line);
+        holder.wait_log("path /none.");
+
+        holder.signal(Signal::SIGSTOP);
+        shell.ok("etcdctl lock l true");
+        assert!(!is_alive(&holder, "worker"));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_command_continues_through_an_outage_that_its_lease_survives() {
     with_site(async |site| {
         let link = site.link().await;
