@@ -22,6 +22,7 @@ use tokio::time::sleep;
 
 use crate::guard::{Deadline, Guard};
 use crate::process::{POLL_INTERVAL, Process, Scope};
+use crate::witness::Witness;
 
 /// The interval between two searches for daemons. A signal to our process group, or the command's
 /// exit, is noticed in much less time.
@@ -34,7 +35,7 @@ pub struct Job {
     deadline: Cell<Instant>,
     /// An environment variable by which the guard recognises orphans, which it cannot adopt.
     mark: String,
-    /// The children that this process had before, for example from a shell that called `exec`.
+    /// The witness, and the children that this process had before, as from a shell that called `exec`.
     unrelated: Vec<Pid>,
     /// The children that were detached in two searches in a row.
     daemons: RefCell<Vec<Pid>>,
@@ -43,6 +44,9 @@ pub struct Job {
     stopped: RefCell<Vec<Pid>>,
     /// The signal that has asked the job to stop. SIGTERM overrides others.
     stop_signal: Cell<Option<Signal>>,
+    witness: Option<Witness>,
+    /// The processes at the time of a SIGTERM that has not been passed on yet.
+    unsignalled: RefCell<Option<Vec<Pid>>>,
 }
 
 impl Job {
@@ -52,6 +56,8 @@ impl Job {
     /// # Errors
     /// The command cannot be executed.
     pub fn spawn(mut command: Command, deadline: Instant) -> io::Result<Self> {
+        // Without a witness, SIGTERM is always passed on.
+        let witness = Witness::spawn().ok();
         let unrelated = platform::children(Pid::this()).unwrap_or_default();
 
         // The name is unique, so that a job inside a job has both marks.
@@ -70,6 +76,8 @@ impl Job {
             daemons: RefCell::default(),
             stopped: RefCell::default(),
             stop_signal: Cell::default(),
+            witness,
+            unsignalled: RefCell::default(),
         })
     }
 
@@ -113,9 +121,36 @@ impl Job {
     pub fn stop(&self, signal: Signal) {
         self.record(signal);
         send(&self.claim(), signal);
+    }
 
-        // A process may have started another one before the signal reached it.
-        self.claim();
+    /// Records that this process has got SIGTERM. Call [`Self::pass_on_sigterm`] next.
+    pub fn record_sigterm(&self) {
+        // The sender of a second one means it.
+        if self.stop_signal.get() == Some(Signal::SIGTERM) {
+            return self.stop(Signal::SIGTERM);
+        }
+        self.record(Signal::SIGTERM);
+        self.unsignalled.replace(Some(self.claim()));
+    }
+
+    /// Sends a recorded SIGTERM to the processes that did not get it with us. Sent twice, it would
+    /// cut their cleanup short. This is cancel-safe.
+    pub async fn pass_on_sigterm(&self) {
+        if self.unsignalled.borrow().is_none() {
+            return;
+        }
+        let has_reached_group = match &self.witness {
+            Some(witness) => witness.was_terminated().await,
+            None => false,
+        };
+
+        let mut processes = self.unsignalled.take().unwrap_or_default();
+        if has_reached_group {
+            processes.retain(|&id| getpgid(Some(id)) != getpgid(None));
+        } else {
+            processes = self.claim();
+        }
+        send(&processes, Signal::SIGTERM);
     }
 
     /// Sends SIGTERM to all processes, unless they have got it. Some programs take a second one as

@@ -12,6 +12,7 @@ mod capture;
 mod guard;
 mod job;
 mod reaper;
+mod witness;
 
 pub use capture::{Captured, Leftovers, capture};
 pub use job::Job;

@@ -234,10 +234,12 @@ impl Tenure<'_> {
 
 async fn forward_all(job: &Job, signals: &mut Signals) -> std::convert::Infallible {
     loop {
+        job.pass_on_sigterm().await;
         match signals.next_stop(drop).await {
             signal if signals.was_typed() => job.record_typed(signal),
             // A server would take SIGHUP as a reload, and keep the lock.
             Signal::SIGHUP => job.terminate(),
+            Signal::SIGTERM => job.record_sigterm(),
             signal => job.stop(signal),
         }
     }

@@ -85,6 +85,25 @@ fn a_descendant_may_finish_its_cleanup_under_the_lock() {
     });
 }
 
+/// The pause stands for any delay between the job's signal and the one that `etcdctl` would add.
+#[test]
+fn a_signal_to_the_whole_group_does_not_interrupt_the_cleanup() {
+    let script = "trap 'sh -c \"echo cleaning; sleep 1\" && echo saved; exit 1' TERM
+        sh program & wait";
+    with_site(async |site| {
+        let shell = shell(site, &site.link().await);
+        std::fs::write(shell.home().join("tidy"), script).expect("write the script");
+        let log = assert_stops(&shell, "lock l --ttl 600 sh tidy", |holder| {
+            holder.signal(Signal::SIGSTOP);
+            holder.signal_group(SIGTERM);
+            holder.wait_log("cleaning");
+            holder.signal(Signal::SIGCONT);
+        });
+        assert!(log.contains("saved") && log.matches("cleaning").count() == 1, "{log}");
+        Ok(())
+    });
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn a_script_that_is_killed_takes_its_program_with_it() {
