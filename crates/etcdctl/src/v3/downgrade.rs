@@ -7,9 +7,9 @@ mod lowering;
 use std::time::Duration;
 
 use cli::{Call, Command, Stop};
+use etch_client::Client;
 use etch_client::etcdserverpb::downgrade_request::DowngradeAction;
-use etch_client::etcdserverpb::{DowngradeRequest, DowngradeResponse};
-use etch_client::{Client, Error};
+use etch_client::etcdserverpb::{DowngradeRequest, DowngradeResponse, StatusRequest};
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::Done;
@@ -73,9 +73,7 @@ fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Res
         let response = match session.client.downgrade(request).await {
             Ok(response) => response,
             // An earlier run has begun the downgrade, and may have failed while it waited.
-            Err(error)
-                if is_enable && is_repeated(&error) && has_version(&session, &version).await =>
-            {
+            Err(_) if is_enable && is_in_progress(&session, &version).await => {
                 DowngradeResponse { header: None, version: version.clone() }
             }
             Err(error) if error.to_string().contains(INVALID_TARGET) => {
@@ -100,15 +98,11 @@ fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Res
     })
 }
 
-/// Whether a server gives this error to a downgrade that it has begun before.
-fn is_repeated(error: &Error) -> bool {
-    [INVALID_TARGET, IN_PROGRESS].iter().any(|text| error.to_string().contains(text))
-}
-
-/// Whether the cluster version is the target.
-async fn has_version(session: &Session, target: &str) -> bool {
-    let minor = cluster_version(&session.client).await.and_then(|cluster| minor_of(&cluster));
-    minor.is_some() && minor == minor_of(target)
+/// Whether a downgrade to this target is in progress.
+async fn is_in_progress(session: &Session, target: &str) -> bool {
+    let status = session.client.status(StatusRequest {}).await;
+    let info = status.ok().and_then(|status| status.downgrade_info);
+    info.is_some_and(|info| info.enabled && minor_of(&info.target_version) == minor_of(target))
 }
 
 /// Reads the cluster version from `/version`, if an endpoint serves that path.

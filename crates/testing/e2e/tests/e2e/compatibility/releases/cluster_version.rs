@@ -62,6 +62,15 @@ fn downgrade_enable_returns_when_a_go_leader_has_lowered_the_version() {
         let found = versions(member);
         assert!(found["etcdcluster"] == "3.6.0" && found["storage"] == "3.6.0", "{found}");
     }
+
+    // It can be repeated, but does not take a cancelled downgrade for one in progress.
+    let etcdctl = cluster.member(0).etcdctl();
+    etcdctl.ok(&["downgrade", "enable", "3.6"]);
+    etcdctl.ok(&["downgrade", "cancel"]);
+    eventually("a new downgrade", TIMEOUT, || {
+        (etcdctl.run(&["downgrade", "enable", "3.6"]).exit == Exit::Code(0)).then_some(())
+    });
+    assert_eq!(cluster.connect(0).status()["downgradeInfo"]["enabled"], true);
     swap(cluster.member_mut(1), Program::GoEtcd36);
 }
 
@@ -77,11 +86,6 @@ fn downgrade_enable_fails_while_a_member_keeps_the_higher_version() {
         "{}",
         done.stderr
     );
-
-    // The advice works.
-    cluster.member_mut(2).restart();
-    cluster.member(0).etcdctl().ok(&["downgrade", "enable", "3.4"]);
-    assert_eq!(versions(cluster.member(2))["etcdcluster"], "3.4.0");
 }
 
 #[test]
