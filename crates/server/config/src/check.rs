@@ -76,6 +76,14 @@ impl Files {
             return self.check_config_file(detect_host);
         }
 
+        // The unit decides which of its files the member gets, and which of them wins.
+        if let Some(service) = &service
+            && paths.iter().all(|path| service.reads(path))
+        {
+            let files = service.files.iter().map(|path| File::read(&path.to_string_lossy()));
+            self.0 = files.collect::<Result<_, _>>()?;
+        }
+
         let mut unit = Unit::new(service.unwrap_or_default());
         let mut problems = Vec::new();
         for file in &self.0 {

@@ -14,6 +14,8 @@ const UNIT_PATH: &str = "/etc/systemd/system:/run/systemd/system:/usr/local/lib/
 pub(super) struct Service {
     /// `Environment=`, which the files override.
     pub(super) variables: BTreeMap<String, String>,
+    /// Those of its `EnvironmentFile=` that exist, in order.
+    pub(super) files: Vec<PathBuf>,
     /// `WorkingDirectory=`.
     pub(super) directory: Option<PathBuf>,
 }
@@ -27,22 +29,40 @@ impl Service {
         let text = Vec::from_iter(lines).join("\n").replace("\\\n", " ");
 
         let path = |value: &str| expand(value.trim_start_matches('-')).map(PathBuf::from);
-        let real = |path: &Path| path.canonicalize().ok();
-        let checked = Vec::from_iter(paths.iter().filter_map(|path| real(Path::new(path))));
-        let files = values(&text, "EnvironmentFile").into_iter();
-        if !files.filter_map(|it| real(&path(it).ok()?)).any(|it| checked.contains(&it)) {
+        let files = values(&text, "EnvironmentFile").into_iter().filter_map(|it| path(it).ok());
+        let files = Vec::from_iter(files.filter(|file| file.exists()));
+        if !paths.iter().any(|path| is_among(path, &files)) {
             return Ok(None);
+        }
+
+        let command = values(&text, "ExecStart").pop().unwrap_or_default();
+        if words(command).iter().skip(1).any(|word| !["", "$DAEMON_ARGS"].contains(&&**word)) {
+            return Err(format!(
+                "{NAME}: this check cannot see what ExecStart={command} sets; move its flags to \
+                 DAEMON_ARGS, or check a copy of the file by itself"
+            ));
         }
 
         let mut variables = BTreeMap::new();
         for word in values(&text, "Environment").into_iter().flat_map(words) {
-            if let Some((name, value)) = word.split_once('=') {
+            let is_read = ["ETCD_", "AWS_", "DAEMON_ARGS="].iter().any(|it| word.starts_with(it));
+            if let Some((name, value)) = word.split_once('=').filter(|_| is_read) {
                 variables.insert(name.to_owned(), expand(value)?);
             }
         }
         let directory = values(&text, "WorkingDirectory").pop().map(path).transpose()?;
-        Ok(Some(Self { variables, directory: directory.filter(|it| it.is_absolute()) }))
+        Ok(Some(Self { variables, files, directory: directory.filter(|it| it.is_absolute()) }))
     }
+
+    /// Whether the unit reads this file.
+    pub(super) fn reads(&self, path: &str) -> bool {
+        is_among(path, &self.files)
+    }
+}
+
+fn is_among(path: &str, files: &[PathBuf]) -> bool {
+    let Ok(real) = Path::new(path).canonicalize() else { return false };
+    files.iter().any(|file| file.canonicalize().is_ok_and(|file| file == real))
 }
 
 /// Returns the unit and then its drop-in files, in the order in which systemd applies them.

@@ -305,6 +305,18 @@ fn the_files_of_an_installed_unit_are_checked_with_its_variables() {
     for setting in [r#"--name="etcd""#, r#"--console-name="a b""#] {
         assert!(checked.stdout.contains(setting), "{checked:?}");
     }
+
+    // The unit's other files count too, and flags that the check cannot follow fail it.
+    let later = File::new("ETCD_NAME=later\n");
+    let add = |lines: String| {
+        std::fs::write(root.join("etcd.service.d/z.conf"), format!("[Service]\n{lines}\n"))
+            .expect("write");
+        check(&file, "ETCD_NAME=earlier\n")
+    };
+    let checked = add(format!("EnvironmentFile={}\nEnvironment=TMPDIR=%T", later.path.display()));
+    assert!(checked.stdout.contains(r#"--name="later""#), "{checked:?}");
+    let refused = add("ExecStart=\nExecStart=/usr/bin/etcd --name b".to_owned());
+    assert!(refused.stderr.contains("move its flags to DAEMON_ARGS"), "{refused:?}");
 }
 
 #[test]
