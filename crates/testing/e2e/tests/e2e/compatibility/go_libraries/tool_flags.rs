@@ -142,6 +142,12 @@ fn each_type_of_flag_and_variable_gets_the_value_that_it_gets_in_go() {
     let go = super::oracle("tools").with_file_name("etcdctl-3.7");
     let (mut compared, mut differences) = (0, Vec::new());
     for case in &cases {
+        // Go's etcdctl ignores a variable with an invalid value.
+        if ["ETCDCTL_HEX=yes", "ETCDCTL_MAX_RECV_BYTES=1e3"].contains(&case.as_str()) {
+            assert_eq!(effective(Program::OurEtcdctl.path(), case), None, "{case}");
+            continue;
+        }
+
         // We may accept more than Go does.
         let Some(expected) = effective(go.clone(), case) else { continue };
         compared += 1;
