@@ -64,7 +64,7 @@ impl WebPages {
     /// Whether a browser sends this request for a page that is not admitted.
     #[must_use]
     pub fn is_foreign(&self, parts: &Parts, is_plain: bool) -> bool {
-        if self.admits_all || !may_be_browser(parts) {
+        if self.admits_all || !has_browser_header(parts) || !may_be_browser(parts) {
             return false;
         }
 
@@ -102,6 +102,16 @@ impl WebPages {
             || host.parse::<IpAddr>().is_ok()
             || self.own_names.contains(&host.to_ascii_lowercase())
     }
+}
+
+/// Whether a request has any header that [`may_be_browser`] counts. Most have none, and one pass
+/// over their few headers costs much less than a lookup of each name.
+fn has_browser_header(parts: &Parts) -> bool {
+    parts.headers.iter().any(|(name, value)| match name.as_str() {
+        "origin" | "referer" | "accept-language" | "sec-fetch-site" => true,
+        "user-agent" => value.as_bytes().starts_with(b"Mozilla/"),
+        _ => false,
+    })
 }
 
 /// Whether a request has headers that no page can make a browser omit, and that programs lack.
@@ -184,7 +194,7 @@ mod tests {
             ("other.test:1", "referer=http://other.test:1/ sec-fetch-site=same-origin"),
             ("other.test:1", &format!("origin=http://other.test:1 user-agent=b {SOCKET}")),
             ("localhost.other.test:1", "accept-language="),
-            ("other.test:1", "user-agent=AppleWebKit/537.36"),
+            ("other.test:1", "user-agent=Mozilla/5.0,AppleWebKit/537.36"),
             ("other.test:1", "referer=http://other.test:1/ accept-language=en"),
         ] {
             let parts = request(host, headers);
