@@ -98,9 +98,10 @@ pub fn bad_payload_format(flag: u8) -> String {
 /// Error text if the request of a unary call cannot be decoded; gRPC code `INTERNAL`.
 pub const BAD_MESSAGE: &str =
     "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data";
-/// Error text if a snapshot is refused because of v2 auth; gRPC code `PERMISSION_DENIED`.
-pub const SNAPSHOT_NEEDS_V2_ROOT: &str = "etcdserver: permission denied: v2 auth is on, and the \
-    database holds the v2 keys; name a v2 user with role root, as etch's etcdctl does with --user; \
+/// Error text if a snapshot or a change of members is refused because of v2 auth; gRPC code
+/// `PERMISSION_DENIED`.
+pub const NEEDS_V2_ROOT: &str = "etcdserver: permission denied: v2 auth is on, and snapshots and \
+    members hold the v2 keys; name a v2 user with role root, as etch's etcdctl does with --user; \
     if v3 auth is on too, that user needs role root and the same password in both APIs";
 /// Error text if v2 keys are requested on a listener that does not serve the v2 API.
 pub const V2_IS_OFF: &str = "etch: the v2 API is off; see --enable-v2";

@@ -25,7 +25,7 @@ use crate::alarms::Alarms;
 use crate::cluster::{Cluster, Effect, Stage};
 use crate::contract::{Applied, FatalError, Frozen, Local, Reply, Response, Settings};
 use crate::kind::RequestKind;
-use crate::position::{LOWERED_FROM, TERM_JUMPS, V2Position, meta_ops, pinned_op};
+use crate::position::{LOWERED_FROM, TERM_JUMPS, V2Position, V3_AUTH_FIRST, meta_ops, pinned_op};
 use crate::request::Request;
 use crate::v2;
 
@@ -44,6 +44,8 @@ pub struct Machine {
     pub(crate) leases: lease::SharedTable,
     pub(crate) auth: auth::Store,
     pub(crate) password_revisions: crate::users::PasswordRevisions,
+    /// See [`Machine::is_v3_auth_first`].
+    pub(crate) is_v3_auth_first: bool,
     pub(crate) alarms: Alarms,
     pub(crate) cluster: Cluster,
     pub(crate) conf_state: ConfState,
@@ -137,6 +139,7 @@ impl Machine {
     /// - the state of the stored history of v2 events;
     /// - the cluster version before the last downgrade;
     /// - the indexes at which the log skips terms ([`TermJumps`]);
+    /// - whether v3 auth was on before v2 auth;
     /// - the times and authors of the newest changes.
     #[must_use]
     pub fn meta_ops(&self) -> Vec<Op> {
@@ -153,6 +156,9 @@ impl Machine {
             self.lowered_from().map(|version| version.to_string()).unwrap_or_default();
         ops.extend(pinned_op(LOWERED_FROM, self.consistent, lowered_from.as_bytes()));
         ops.extend(pinned_op(TERM_JUMPS, self.consistent, &self.term_jumps.encode()));
+        if self.is_v3_auth_first {
+            ops.extend(pinned_op(V3_AUTH_FIRST, self.consistent, b"1"));
+        }
 
         ops.extend(self.authors.open_rows());
         ops

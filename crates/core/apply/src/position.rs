@@ -30,6 +30,8 @@ pub(crate) const LOWERED_FROM: &[u8] = b"loweredFrom";
 /// Key of the row that lists the indexes at which the log skips terms ([`types::TermJumps`]), in
 /// the bucket `etchV2Meta`.
 pub(crate) const TERM_JUMPS: &[u8] = b"termJumps";
+/// Key of the row that records that v3 auth was on before v2 auth, in the bucket `etchV2Meta`.
+pub(crate) const V3_AUTH_FIRST: &[u8] = b"v3AuthFirst";
 
 /// Version number of the format of the v2 rows and of the row with their position.
 const FORMAT: u8 = 1;

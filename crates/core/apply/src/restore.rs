@@ -25,8 +25,8 @@ use crate::contract::{FatalError, Restored, Settings, SnapshotBase, Source};
 use crate::leases::CHECKPOINT_PERSISTED_FROM;
 use crate::machine::{Machine, Position};
 use crate::position::{
-    CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, TERM_JUMPS, bad_row,
-    lease_key, read_number, read_pinned,
+    CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, TERM_JUMPS, V3_AUTH_FIRST,
+    bad_row, lease_key, read_number, read_pinned,
 };
 use crate::stamps::StampRows;
 use crate::v2::{self, StoredTree};
@@ -116,6 +116,7 @@ impl Machine {
             kv,
             leases: lease::SharedTable::new(leases),
             password_revisions: crate::users::restore_password_revisions(source, &auth)?,
+            is_v3_auth_first: !read_pinned(source, V3_AUTH_FIRST, consistent)?.is_empty(),
             auth,
             alarms: restore_alarms(source)?,
             cluster,

@@ -83,9 +83,8 @@ impl Passwords {
 }
 
 impl Machine {
-    /// Returns the auth revision at which a user's password was set. Go etcd and etch 0.4 do not
-    /// record this revision. If one of them applied the password change, the result is an estimate
-    /// or 0.
+    /// Returns the auth revision at which a user's password was set. Go etcd does not record this
+    /// revision. If it applied the password change, the result is an estimate or 0.
     #[must_use]
     pub fn password_revision(&self, name: &[u8]) -> u64 {
         self.password_revisions.get(name).copied().unwrap_or(0)
@@ -95,6 +94,21 @@ impl Machine {
     #[must_use]
     pub fn passwords(&self) -> Passwords {
         Passwords::new(&self.auth, &self.password_revisions)
+    }
+
+    /// Returns whether v2 auth is enabled.
+    #[must_use]
+    pub fn is_v2_auth_on(&self) -> bool {
+        // Avoid the v2 tree's `get`, which would count as a client read.
+        let setting = self.v2.files(v2auth::paths::ENABLED);
+        setting.iter().any(|(_, value)| v2auth::paths::is_enabled(value))
+    }
+
+    /// Returns whether v3 auth is known to have stayed on since before v2 auth was enabled. The
+    /// record is lost in a restore, and if Go etcd applies entries to this database.
+    #[must_use]
+    pub fn is_v3_auth_first(&self) -> bool {
+        self.is_v3_auth_first
     }
 
     /// Applies a login. The proposing member has verified the password.
@@ -134,6 +148,11 @@ impl Machine {
         let old_hash = hash(&self.auth);
 
         applied.ops.extend(self.auth.change(change, salt.to_be_bytes())?);
+
+        // While v3 auth is off, anybody can make a new root.
+        if !self.auth.is_enabled() {
+            self.is_v3_auth_first = false;
+        }
 
         // JWTs from before a password change must be rejected, so the auth revision of the change
         // is recorded (decision 0045).

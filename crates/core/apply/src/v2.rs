@@ -70,6 +70,12 @@ impl Machine {
             }
         }
 
+        // This entry may enable v2 auth. During a replay, the state of v3 auth is that of a later
+        // entry, and the database already has the result.
+        if request.path == v2auth::paths::ENABLED && stage == Stage::New && !self.is_v2_auth_on() {
+            self.is_v3_auth_first = self.auth.is_enabled();
+        }
+
         // A replayed request is skipped if the tree that was read from the database already has its
         // changes.
         if self.wants_v2() {

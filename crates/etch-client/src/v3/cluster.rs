@@ -27,7 +27,7 @@ impl Client {
     /// # Errors
     /// Fails if the cluster refuses the request, or if no member responds in time.
     pub async fn member_add(&self, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
-        self.call("/etcdserverpb.Cluster/MemberAdd", Repeat::Unsent, request).await
+        self.change_members("/etcdserverpb.Cluster/MemberAdd", request).await
     }
 
     /// Removes a member permanently.
@@ -38,7 +38,7 @@ impl Client {
         &self,
         request: MemberRemoveRequest,
     ) -> Result<MemberRemoveResponse, Error> {
-        self.call("/etcdserverpb.Cluster/MemberRemove", Repeat::Unsent, request).await
+        self.change_members("/etcdserverpb.Cluster/MemberRemove", request).await
     }
 
     /// Changes the peer URLs of a member.
@@ -49,7 +49,7 @@ impl Client {
         &self,
         request: MemberUpdateRequest,
     ) -> Result<MemberUpdateResponse, Error> {
-        self.call("/etcdserverpb.Cluster/MemberUpdate", Repeat::Unsent, request).await
+        self.change_members("/etcdserverpb.Cluster/MemberUpdate", request).await
     }
 
     /// Promotes a learner to a voting member.
@@ -60,6 +60,15 @@ impl Client {
         &self,
         request: MemberPromoteRequest,
     ) -> Result<MemberPromoteResponse, Error> {
-        self.call("/etcdserverpb.Cluster/MemberPromote", Repeat::Unsent, request).await
+        self.change_members("/etcdserverpb.Cluster/MemberPromote", request).await
+    }
+
+    /// Members also hold the v2 keys, so v2 auth asks for the user's password.
+    async fn change_members<A: prost::Message + Default>(
+        &self,
+        path: &'static str,
+        request: impl prost::Message + Clone,
+    ) -> Result<A, Error> {
+        self.for_store(true).call(path, Repeat::Unsent, request).await
     }
 }

@@ -1,8 +1,8 @@
 //! Decides which of v3's roots are also root in v2 while v2 auth is on.
 //!
 //! v3's role `root` alone proves nothing: while v3 auth is off, anybody can add such a user and
-//! enable auth, also through a Go member. So the user's password must be one that such a client
-//! cannot know.
+//! enable auth, also through a Go member. So v3 auth must have been on first, or the user's
+//! password must be one that such a client cannot know.
 //!
 //! Owns:       what this member has learned about the passwords that it has seen.
 //! Invariants: a finding holds only while the stored hashes are those that were compared.
@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use apply::Machine;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use types::EtcdError;
@@ -72,6 +73,11 @@ pub(crate) async fn compare(
 pub(crate) async fn is_root_in_v2(call: &Call) -> bool {
     // Without v2 auth there is nothing to gain.
     if !call.handle().is_v2_auth_on() {
+        return true;
+    }
+
+    // The v3 root had all v2 keys before v2 auth was enabled.
+    if call.handle().with_machine(Machine::is_v3_auth_first).await {
         return true;
     }
 

@@ -1,7 +1,7 @@
 //! What v3 auth requires of a client of the v2 store, before v2's own permissions apply.
 //!
 //! Invariants: enabling auth in one API gives nobody new rights in the other. v3's `root` may do
-//!             everything in v2 while v2 auth is off, or if `shared_roots` accepts its password.
+//!             everything in v2 while v2 auth is off, or if `shared_roots` accepts it.
 //!             v2's `root` has no rights in v3.
 
 use std::sync::Arc;
@@ -82,7 +82,11 @@ impl V2Admission {
             _ if call.caller.v2 == V2Access::Off => return Ok(false),
             V2Action::Use if is_open && !has_v2_auth => return Ok(false),
             V2Action::Use | V2Action::ChangeAuth if has_v2_auth => {}
-            _ => return require_root(call).await.map(|()| true),
+            V2Action::Use | V2Action::ChangeAuth => return require_root(call).await.map(|()| true),
+            V2Action::ChangeMembers => {
+                call.accept_password().await?;
+                return require_highest_root(call).await.map(|()| true);
+            }
         }
         let user = v2_users::identify(call).await?;
         if !user.as_ref().is_some_and(v2auth::User::is_root) && claims_root(call) {
@@ -133,13 +137,14 @@ async fn require_root(call: &mut Call) -> Result<()> {
     Ok(call.authorize(|may| may.root()).await?)
 }
 
-/// Requires that the client is root in each API whose auth is on.
+/// Requires that the client is root in each API whose auth is on. A snapshot has the keys of both
+/// APIs, and a new member is sent one.
 pub(crate) async fn require_highest_root(call: &mut Call) -> Result<()> {
     call.authorize(|may| may.root()).await?;
     if !is_root_in_v2(call).await
         && !v2_users::identify(call).await?.is_some_and(|user| user.is_root())
     {
-        return Err(Error::new(GrpcCode::PermissionDenied, grpc_text::SNAPSHOT_NEEDS_V2_ROOT));
+        return Err(Error::new(GrpcCode::PermissionDenied, grpc_text::NEEDS_V2_ROOT));
     }
     Ok(())
 }

@@ -40,11 +40,11 @@ macro_rules! table { ($reader:ident) => { $reader! {
         Resign               Unary        Keys        Refused election::resign         (In(1, &[Key(2), Lease(4)]))  ["election/resign"]
     }
     "etcdserverpb.Cluster" {
-        MemberAdd            Unary        Root        Refused cluster::add             (PeerUrls(1))                 ["cluster/member/add"]
-        MemberRemove         Unary        Root        Refused cluster::remove          (Member(1))                   ["cluster/member/remove"]
-        MemberUpdate         Unary        Root        Refused cluster::update          (Member(1), PeerUrls(2))      ["cluster/member/update"]
+        MemberAdd            Unary        HighestRoot Refused cluster::add             (PeerUrls(1))                 ["cluster/member/add"]
+        MemberRemove         Unary        HighestRoot Refused cluster::remove          (Member(1))                   ["cluster/member/remove"]
+        MemberUpdate         Unary        HighestRoot Refused cluster::update          (Member(1), PeerUrls(2))      ["cluster/member/update"]
         MemberList           Unary        MemberList  Refused cluster::list            (Cluster)                     ["cluster/member/list"]
-        MemberPromote        Unary        Root        Refused cluster::promote         (Member(1))                   ["cluster/member/promote"]
+        MemberPromote        Unary        HighestRoot Refused cluster::promote         (Member(1))                   ["cluster/member/promote"]
     }
     "etcdserverpb.Maintenance" {
         Alarm                Unary        User        Refused maintenance::alarm       (Member(2))                   ["maintenance/alarm"]

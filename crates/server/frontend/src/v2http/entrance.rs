@@ -124,6 +124,9 @@ fn refusal(handle: &Handle, action: V2Action, error: &api::Error) -> V2Error {
         return V2Error::new(V2Code::RaftInternal, error.to_string(), 0);
     }
     let remedy = match action {
+        V2Action::ChangeMembers if handle.is_v2_auth_on() => {
+            "user with role root and the same password in both APIs to change the membership"
+        }
         V2Action::ChangeMembers => "v3 user with role root to change the membership",
         _ if handle.is_v2_auth_on() => {
             "v2 user; guests are refused until write access to /* is revoked from their role"

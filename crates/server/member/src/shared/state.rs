@@ -299,11 +299,7 @@ impl State {
     pub(crate) fn copy_flags(&self, local: NodeId, machine: &Machine) {
         let member = machine.membership().members.get(&local);
         self.is_learner.store(member.is_some_and(|member| member.is_learner), Ordering::Relaxed);
-
-        // Avoid the v2 tree's `get`, which would count as a client read.
-        let setting = machine.v2().files(v2auth::paths::ENABLED);
-        let is_on = setting.iter().any(|(_, value)| v2auth::paths::is_enabled(value));
-        self.is_v2_auth_on.store(is_on, Ordering::Relaxed);
+        self.is_v2_auth_on.store(machine.is_v2_auth_on(), Ordering::Relaxed);
     }
 }
 

@@ -20,7 +20,7 @@ fn status(server: SocketAddr, login: &str, request: &str, body: &str) -> u16 {
 }
 
 #[test]
-fn the_v3_root_user_has_full_access_to_v2_until_v2_auth_is_on() {
+fn the_v3_root_user_has_full_access_to_v2_if_v3_auth_came_first() {
     for (is_open, options) in [(false, &[][..]), (true, &[("enable-v2", "true")])] {
         let cluster = Cluster::with_options("auth-two-apis", &[Program::Ours], options);
         let server = cluster.member(0).client();
@@ -30,7 +30,7 @@ fn the_v3_root_user_has_full_access_to_v2_until_v2_auth_is_on() {
         let check = |has_v2_auth: bool| {
             for login in ["", "ann:ann-password", V2_ROOT, V3_ROOT, token] {
                 let is_v3_root = login == V3_ROOT || login == token;
-                let is_root = if has_v2_auth { login == V2_ROOT } else { is_v3_root };
+                let is_root = is_v3_root || (has_v2_auth && login == V2_ROOT);
                 let may_use = is_root || (is_open && (login.is_empty() || !has_v2_auth));
                 for (request, is_permitted) in [
                     ("GET /v2/keys/", may_use),
@@ -50,7 +50,7 @@ fn the_v3_root_user_has_full_access_to_v2_until_v2_auth_is_on() {
                     );
                 }
             }
-            assert_eq!(refusal(&root.call("maintenance/snapshot", "{}")).is_some(), has_v2_auth);
+            assert!(refusal(&root.call("maintenance/snapshot", "{}")).is_none());
         };
         check(false);
         let v2_root = r#"{"user":"root","password":"other"}"#;
@@ -95,10 +95,14 @@ fn ways_into_v2(server: SocketAddr, name: &str, password: &str) -> usize {
             .extend(over_http.map(|(request, body)| status(server, login, request, body) == 200));
     }
     is_open.push(refusal(&client.call("maintenance/snapshot", "{}")).is_none());
+
+    // A new member would get all keys. These requests are invalid, and so add none.
+    is_open.push(status(server, token, "POST /v2/members", "") != 401);
+    is_open.push(status(server, token, "POST /v3/cluster/member/add", "{}") != 403);
     is_open.into_iter().filter(|is_open| *is_open).count()
 }
 
-const ALL_WAYS: usize = 9;
+const ALL_WAYS: usize = 11;
 
 #[test]
 fn only_the_password_of_the_v2_root_makes_a_v3_root_the_root_of_both() {
@@ -130,6 +134,38 @@ fn only_the_password_of_the_v2_root_makes_a_v3_root_the_root_of_both() {
     site.restart(|spec| spec.set("root-password-file", file).set("root-password-reset", "true"));
     assert_eq!(ways_into_v2(server, "root", "from-file"), ALL_WAYS);
     assert_eq!(ways_into_v2(server, "early", "pw"), 0);
+}
+
+#[test]
+fn a_v3_root_from_before_v2_auth_stays_the_root_of_both_until_v3_auth_is_disabled() {
+    let mut site = Operator::start("auth-v3-first", 1, &[("bcrypt-cost", "4")]);
+    let server = site.cluster.member(0).client();
+    site.ok("etcdctl user add root:mine && etcdctl auth enable");
+    site.ok("for it in 'set /k secret' 'user add root:other' 'auth enable'; do v2 -u root:mine $it; done");
+    site.ok("echo new | etcdctl --user root:mine user passwd root --interactive=false");
+    site.restart(|spec| spec);
+    assert_eq!(ways_into_v2(server, "root", "new"), ALL_WAYS);
+
+    site.ok("etcdctl --user root:new auth disable && etcdctl auth enable");
+    assert_eq!(ways_into_v2(server, "root", "new"), 0);
+    site.restart(|spec| spec);
+    assert_eq!(ways_into_v2(server, "root", "new"), 0);
+}
+
+#[test]
+fn v2_auth_protects_the_members_in_v3_too() {
+    let mut site = Operator::start("auth-v2-members", 1, &[("bcrypt-cost", "4")]);
+    close_v2(&mut site);
+    let add = "member add m --learner --peer-urls=http://127.0.0.1:1";
+    site.fails(&format!("etcdctl {add}"), &["name a v2 user with role root"]);
+    site.ok(&format!("etcdctl --user root:other {add}"));
+
+    let id = "$(ETCDCTL_API=3 etcdctl member list | grep unstarted | cut -d , -f 1)";
+    for change in [format!("update {id} --peer-urls=http://127.0.0.1:2"), format!("remove {id}")] {
+        let command = format!("ETCDCTL_API=3 etcdctl member {change}");
+        site.fails(&command, &["name a v2 user with role root"]);
+        site.ok(&format!("{command} --user root:other"));
+    }
 }
 
 #[cfg(feature = "real")]
