@@ -10,7 +10,7 @@
 #
 # ETCDCTL_ENDPOINTS  client URLs of the cluster, separated by commas
 # ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER  as for etcdctl
-# EXCHANGE_PATIENCE  seconds that a member may take to become healthy (120)
+# EXCHANGE_TIMEOUT   seconds that a member may take to become healthy (120)
 set -eu
 export ETCDCTL_API=3
 [ $# -ge 2 ] || { echo "usage: $0 TARGET COMMAND [ARGUMENT...]" >&2; exit 64; }
@@ -20,7 +20,7 @@ shift
 # wait_until_ready URLS IS_LEARNER: a voter is healthy when it has caught up with the leader. A learner
 # refuses health checks, and no quorum depends on it.
 wait_until_ready() {
-  deadline=$(($(date +%s) + ${EXCHANGE_PATIENCE:-120})) check=health
+  deadline=$(($(date +%s) + ${EXCHANGE_TIMEOUT:-120})) check=health
   [ "$2" = false ] || check=status
   until answer=$(ETCDCTL_ENDPOINTS=$1 etcdctl endpoint "$check" 2>&1); do
     [ "$(date +%s)" -lt "$deadline" ] || { echo "$answer" >&2; exit 1; }

@@ -26,7 +26,7 @@ impl Layer {
             ["crates", "core", _] => Some(Self::Core),
             ["crates", "storage", _] => Some(Self::Storage),
             ["crates", "net", _] => Some(Self::Net),
-            ["crates", "client" | "etch-client"] => Some(Self::Client),
+            ["crates", "etch-client"] => Some(Self::Client),
             ["crates", "server", _] => Some(Self::Server),
             ["crates", "tools", _] => Some(Self::Tools),
             ["crates", "etcd" | "etcdctl" | "etcdutl"] => Some(Self::Programs),

@@ -56,7 +56,7 @@ pub(super) fn run_exchange(
     });
 
     let tools = etcdutl.parent().expect("a directory").display();
-    let line = format!(r#"EXCHANGE_PATIENCE=60 PATH="$PATH:{tools}" {line}"#);
+    let line = format!(r#"EXCHANGE_TIMEOUT=60 PATH="$PATH:{tools}" {line}"#);
     let command = shell.command(&line).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut script = command.expect("start the script");
     let (mut input, output) = script.stdin.take().zip(script.stdout.take()).expect("pipes");
