@@ -69,8 +69,7 @@ pub enum Kind {
 pub enum Status {
     /// The flag is supported.
     Supported,
-    /// The flag is an older name of a supported flag. If both names are given, the older name takes
-    /// precedence.
+    /// The flag is an older name of a supported flag.
     OldNameOf(&'static str),
     /// The flag is an older name of a feature gate.
     Gate,

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use goflag::parse_bool;
 
 use crate::flags::FLAG;
-use crate::load::{Given, Note, Settings, Source, without_effect};
+use crate::load::{Note, Settings, without_effect};
+use crate::old_names::{self, Name};
 
 /// The names that set all gates of a stage that are not set yet.
 const GROUPS: [&str; 2] = ["AllAlpha", "AllBeta"];
@@ -81,13 +82,16 @@ impl Gates {
         let (given, mut gates) = (parse(settings.text(&FLAG.feature_gates))?, Self(GATES));
         for gate in &mut gates.0 {
             let Gate { name, flag, .. } = *gate;
-            let by_flag = settings.0.get(flag).and_then(|given| parse_bool(&given.value));
-            if let (Some(old), Some(new)) = (by_flag, given.get(name)) {
-                return Err(format!(
-                    "cannot specify both flags: --{flag}={old} and --feature-gates={name}={new} at \
-                     the same time, please just use --feature-gates={name}={new}"
-                ));
+            let older = settings.0.get(flag);
+            let mut by_flag = older.and_then(|older| parse_bool(&older.value));
+            let by_name = given.get(name).and(settings.source(&FLAG.feature_gates));
+            if let (Some(older), Some(source)) = (older, by_name) {
+                let newer = format!("{}={name}", FLAG.feature_gates.name);
+                if old_names::choose((flag, older.source), (&newer, source), notes)? == Name::New {
+                    by_flag = None;
+                }
             }
+
             let all = given.get(if gate.stage == "BETA" { "AllBeta" } else { "AllAlpha" });
             let wanted = by_flag.or(given.get(name).or(all).copied());
             gate.is_given = wanted.is_some();
@@ -107,35 +111,11 @@ impl Gates {
     }
 }
 
-/// Stores the lists of a repeated `--feature-gates` in `settings` as one list.
+/// Joins the lists of a repeated `--feature-gates` into one.
 ///
-/// An earlier list that is invalid, or contradicts other settings, is skipped with a warning. etcd
-/// refuses it, but etch 0.4 started with such a command line.
-pub(crate) fn accumulate(lists: &[&str], settings: &mut Settings, notes: &mut Vec<Note>) {
-    let [earlier @ .., last] = lists else { return };
-    if earlier.is_empty() {
-        return;
-    }
-    let mut store = |lists: &[&str]| {
-        let mut trial = settings.clone();
-        let given = Given { value: join(lists)?, source: Source::CommandLine };
-        trial.0.insert(FLAG.feature_gates.name, given);
-        Gates::read(&trial, &mut Vec::new()).map(|_| *settings = trial)
-    };
-    if store(lists).is_ok() {
-        return;
-    }
-    let mut kept = vec![*last];
-    for list in earlier.iter().rev() {
-        kept.insert(0, list);
-        if let Err(error) = store(&kept) {
-            let note = Note::warn("ignoring an earlier --feature-gates; correct or remove it");
-            notes.push(note.with("value", kept.remove(0)).with("error", error));
-        }
-    }
-}
-
-fn join(lists: &[&str]) -> Result<String, String> {
+/// # Errors
+/// One of the lists is invalid.
+pub(crate) fn join<'a>(lists: impl Iterator<Item = &'a str>) -> Result<String, String> {
     let mut all = BTreeMap::new();
     for list in lists {
         let mut given = parse(list)?;

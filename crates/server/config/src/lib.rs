@@ -35,6 +35,7 @@ mod args;
 mod build;
 mod environment;
 mod log_choice;
+mod old_names;
 mod origins;
 mod retention;
 mod security;

@@ -13,6 +13,7 @@ use crate::environment;
 use crate::file;
 use crate::flags::{FLAG, Flag, Kind, Status, Value};
 use crate::gates;
+use crate::old_names::{self, Name};
 use crate::settings::Config;
 use crate::usage::{USAGE, flags_help};
 use crate::version;
@@ -161,7 +162,7 @@ pub(crate) struct Given {
 }
 
 /// Given values by flag name, without defaults.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Settings(pub(crate) BTreeMap<&'static str, Given>);
 
 impl Settings {
@@ -242,9 +243,16 @@ pub(crate) fn build_config(
     notes: &mut Vec<Note>,
 ) -> Result<Box<Config>, ConfigError> {
     let mut settings = merge(given, notes)?;
-    let lists =
-        given.iter().filter(|it| it.0.name == FLAG.feature_gates.name).map(|it| it.1.as_str());
-    gates::accumulate(&Vec::from_iter(lists), &mut settings, notes);
+    if let Some(gates) = settings.0.get_mut(FLAG.feature_gates.name) {
+        let lists = given.iter().filter(|(flag, ..)| flag.name == FLAG.feature_gates.name);
+        let joined = gates::join(lists.map(|(_, list, _)| list.as_str()));
+        gates.value = joined.map_err(|reason| match gates.source {
+            Source::CommandLine => {
+                ConfigError::Syntax(format!("invalid value for flag -feature-gates: {reason}"))
+            }
+            Source::Environment | Source::File => ConfigError::Verify(reason),
+        })?;
+    }
     build::config(&settings, detect_host, notes).map(Box::new)
 }
 
@@ -309,29 +317,20 @@ fn merge(
         }
     }
     for (flag, newer, given) in older {
-        refuse_both(flag, newer, &settings)?;
         notes.push(
             Note::advice("flag has a newer name").with("flag", flag.name).with("newer-name", newer),
         );
-        if settings.0.get(newer).is_some_and(|other| other.value != given.value) {
-            let note = Note::warn("setting has no effect, because its older name is given too");
-            notes.push(note.with("setting", format!("--{newer}")).with("older-name", flag.name));
+        let chosen = match settings.0.get(newer) {
+            Some(other) => {
+                old_names::choose((flag.name, given.source), (newer, other.source), notes)
+            }
+            None => Ok(Name::Old),
+        };
+        if chosen.map_err(ConfigError::Verify)? == Name::Old {
+            settings.0.insert(newer, given);
         }
-        settings.0.insert(newer, given);
     }
     Ok(settings)
-}
-
-/// Rejects a flag given under both its old and new name, for one flag. etcd 3.6 does so for all,
-/// but released versions of etch let the old name of the others take precedence.
-fn refuse_both(flag: &Flag, newer: &str, settings: &Settings) -> Result<(), ConfigError> {
-    if newer != FLAG.warning_unary_request_duration.name || !settings.0.contains_key(newer) {
-        return Ok(());
-    }
-    let older = flag.name;
-    Err(ConfigError::Verify(format!(
-        "both --{older} and --{newer} flags are set. Use only --{newer}"
-    )))
 }
 
 /// Builds the log message for a setting that means nothing here.

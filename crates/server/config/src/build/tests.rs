@@ -105,15 +105,36 @@ fn v2_history_events_below_1000_is_refused() {
 }
 
 #[test]
-fn a_deprecated_flag_overrides_its_replacement_and_is_logged() {
-    let (config, notes) = run(
-        "--experimental-snapshot-catchup-entries=7 --snapshot-catchup-entries=9 --log-output stdout",
-        &[],
-    )
-    .unwrap();
-    assert_eq!(config.flags.snapshot_catchup_entries.get(), 7);
+fn a_setting_under_both_of_its_names_is_decided_as_by_etcd() {
+    let (old, new) = ("--experimental-compaction-batch-limit=7", "--compaction-batch-limit=9");
+    let old_variable = ("ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT", "7");
+    let new_variable = ("ETCD_COMPACTION_BATCH_LIMIT", "9");
+    for (line, variables, expected) in [
+        (&*format!("{old} {new}"), &[][..], Err(1)),
+        ("", &[old_variable, new_variable], Ok(9)),
+        (new, &[old_variable], Ok(9)),
+        (old, &[new_variable], Ok(7)),
+        ("", &[old_variable], Ok(7)),
+    ] {
+        let found = run(line, variables).map(|(config, _)| config.compaction_batch_rows());
+        assert_eq!(found.map_err(|error| error.exit_code()), expected, "{line} {variables:?}");
+    }
+
+    let gate = "--feature-gates=InitialCorruptCheck=false";
+    let (config, _) = run(gate, &[("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true")]).unwrap();
+    assert!(!config.gates.is_on("InitialCorruptCheck"));
+    assert!(run(&format!("{gate} --experimental-initial-corrupt-check"), &[]).is_err());
+
+    let (config, notes) = run("--log-output=stderr --log-outputs=stdout", &[]).unwrap();
     assert_eq!(config.log_outputs, [LogOutput::Stdout]);
     assert!(notes.iter().any(|note| note.message == "flag has a newer name"));
+}
+
+#[test]
+fn an_invalid_list_of_feature_gates_is_refused_wherever_it_stands() {
+    let line = "--feature-gates=Unknown=true --feature-gates=InitialCorruptCheck=true";
+    assert_eq!(run(line, &[]).unwrap_err().exit_code(), 2);
+    assert_eq!(run("", &[("ETCD_FEATURE_GATES", "Unknown=true")]).unwrap_err().exit_code(), 1);
 }
 
 #[test]
@@ -191,7 +212,7 @@ fn feature_gates_are_set_by_list_or_experimental_flag_but_not_both() {
         ("--feature-gates=AllAlpha=1,LeaseCheckpoint=0", Err("enabling feature gate")),
         (
             "--feature-gates=InitialCorruptCheck=1 --experimental-initial-corrupt-check",
-            Err("cannot specify both"),
+            Err("at the same time"),
         ),
     ] {
         match (run(line, &[]), expected) {
@@ -302,15 +323,6 @@ fn compaction_and_slow_request_flags_have_defaults_and_experimental_aliases() {
     assert_eq!(config.flags.warning_apply_duration.as_secs(), 2);
     assert_eq!(config.flags.warning_unary_request_duration.0.as_secs(), 3);
     assert!(config.has_extensive_metrics());
-    let both =
-        "--experimental-warning-unary-request-duration=1s --warning-unary-request-duration=2s";
-    let error = run(both, &[]).unwrap_err();
-    assert_eq!(error.exit_code(), 1);
-    assert_eq!(
-        error.to_string(),
-        "both --experimental-warning-unary-request-duration and --warning-unary-request-duration \
-         flags are set. Use only --warning-unary-request-duration"
-    );
     let config = config_of("--compaction-batch-limit=-5 --compaction-sleep-interval=-1s");
     assert_eq!(
         (config.compaction_batch_rows(), config.compaction_interval().as_millis()),

@@ -153,7 +153,7 @@ fn a_setting_that_the_member_would_ignore_fails_the_check() {
         ("enable-pprof: true", "line 1: setting has no effect"),
         ("metrics: extended", "expected basic or extensive"),
         ("auto-compaction-mode: revision", "without --auto-compaction-retention"),
-        ("log-output: stdout\nlog-outputs: stderr", "its older name is given too"),
+        ("log-output: stdout\nlog-outputs: stderr", "given under another name too"),
     ];
     assert_eq!(not_refused(GOOD, &cases), [""; 0]);
 }

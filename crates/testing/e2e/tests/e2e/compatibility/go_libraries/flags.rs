@@ -214,22 +214,3 @@ fn every_flag_shared_with_go_parses_to_the_same_value() {
         found.join("\n")
     );
 }
-
-/// Go refuses these command lines, but etch 0.4 started with them.
-#[test]
-fn an_overridden_invalid_feature_gate_list_only_warns() {
-    for wrong in ["Unknown=true", "LeaseCheckpointPersist=true", "CompactHashCheck=true"] {
-        let lists = ["InitialCorruptCheck=true", wrong, "LeaseCheckpoint=false"];
-        let mut line = arguments(&lists.map(|list| ("feature-gates", list)));
-        line.push("--experimental-compact-hash-check-enabled".to_owned());
-        let Ok(Outcome::Run { config, notes }) = config::parse(&line, &[], &|| None) else {
-            panic!("{line:?} is refused");
-        };
-        assert!(
-            config.gates.is_on("InitialCorruptCheck") && !config.gates.is_on("LeaseCheckpoint")
-        );
-        assert_eq!(notes[0].fields[0].1, wrong);
-        line.push("--feature-gates=Unknown=true".to_owned());
-        assert!(ours(&line, &[]).is_err());
-    }
-}
