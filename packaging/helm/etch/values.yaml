@@ -10,7 +10,6 @@ image:
   repository: etch
   tag: ""                  # default: the chart's appVersion
   digest: ""               # replaces the tag
-  version: ""              # the release of etch in an image with a digest or your own tag, such as 0.5.0
   pullPolicy: IfNotPresent
   pullSecrets: []          # names
 
@@ -96,7 +95,7 @@ service:
     clientPort: ""         # for the types NodePort and LoadBalancer. Default: any
   annotations: {}
 
-# Only members may reach the peer port. By default there is a policy if peers have no TLS.
+# Only members may reach the peer port. By default there is a policy if peers have no TLS, and no other policy selects the pods.
 networkPolicy:
   # enabled: true          # also with TLS, and closes all other ports but 2379 and 2381; false: no policy
   extraIngress: []         # further rules

@@ -18,11 +18,6 @@
 {{ ternary "https" "http" .secureTransport }}
 {{- end }}
 
-{{/* Not empty inside the charts of Milvus, Mayastor and APISIX, which each set one of these. */}}
-{{- define "etch.hasKnownParent" -}}
-{{ if or .Values.name .Values.localpvScConfig .Values.prefix }}true{{ end }}
-{{- end }}
-
 {{- define "etch.podCount" -}}
 {{ add .Values.replicaCount (.Values.retiringCount | default 0) }}
 {{- end }}

@@ -14,7 +14,8 @@ securityContext: {{ include "etch.securityContext" (list . .Values.podSecurityCo
 serviceAccountName: {{ quote . }}
 {{- end }}
 {{- $pullSecrets := list }}
-{{- $inherited := and (include "etch.hasKnownParent" .) (.Values.global).imagePullSecrets | default list }}
+{{- $global := (.Values.global).imagePullSecrets }}
+{{- $inherited := kindIs "slice" $global | ternary $global list }}
 {{- range list .Values.image.pullSecrets $inherited ((.Values.volumePermissions).image).pullSecrets }}
   {{- range . }}{{ $pullSecrets = append $pullSecrets (and (kindIs "map" .) .name | default .) }}{{ end }}
 {{- end }}
@@ -37,15 +38,6 @@ image: {{ list .registry .repository | compact | join "/" }}{{ if .digest }}@{{ 
 imagePullPolicy: {{ .pullPolicy }}
 {{- end }}
 
-{{/* The release of etch in the image, or nothing if unknown. A tag counts only if it names a release that this chart knows. */}}
-{{- define "etch.imageVersion" -}}
-{{- $image := .Values.image -}}
-{{- $named := $image.tag | default .Chart.AppVersion | regexFind `(^v?|-etch\.)\d{1,3}\.\d{1,3}\.\d{1,3}$` | trimPrefix "-etch." -}}
-{{- if $image.version }}{{ $image.version }}
-{{- else if and $named (not $image.digest) (semverCompare (print "0.4.0 - " .Chart.AppVersion) $named) }}{{ $named }}
-{{- end -}}
-{{- end }}
-
 {{/* Takes the root context, and the security context of the pod or the container. */}}
 {{- define "etch.securityContext" -}}
 {{- $context := last . | default dict -}}
@@ -63,21 +55,7 @@ imagePullPolicy: {{ .pullPolicy }}
 {{- end }}
 {{- if .Values.auth.rbac.create }}
 - {name: ETCDCTL_USER, value: root}
-{{- /*
-Only the file may end in a newline, but etcdctl 0.4 cannot read it. So an image that may be that old
-gets the variable, unless the variable is known not to work.
-*/}}
-{{- $rbac := .Values.auth.rbac }}
-{{- $stored := lookup "v1" "Secret" .Release.Namespace (include "etch.passwordSecret" .) | dig "data" (toString $rbac.existingSecretPasswordKey) "" | b64dec }}
-{{- $password := and (not $rbac.existingSecret) $rbac.rootPassword | default $stored }}
-{{- $version := .Values.image.version | default (or .Values.image.tag .Values.image.digest | empty | ternary .Chart.AppVersion "0.4.0") }}
-{{- if or ($version | semverCompare ">=0.5.0-0") (hasSuffix "\n" $password) }}
 - {name: ETCDCTL_PASSWORD_FILE, value: /etc/etcd/root-password}
-{{- else }}
-- name: ETCDCTL_PASSWORD
-  valueFrom:
-    secretKeyRef: {name: {{ include "etch.passwordSecret" . }}, key: {{ .Values.auth.rbac.existingSecretPasswordKey }}}
-{{- end }}
 {{- end }}
 {{- end }}
 

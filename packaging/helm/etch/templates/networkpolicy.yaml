@@ -1,7 +1,15 @@
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- $isChosen := kindIs "bool" $policy.enabled }}
-{{- /* Without TLS, any pod that reaches the peer port can act as a member. */}}
-{{- if ternary $policy.enabled (not .Values.auth.peer.secureTransport) $isChosen }}
+{{- $isEnabled := $policy.enabled }}
+{{- /*
+Without TLS, any pod that reaches the peer port can act as a member. But policies only add up: if
+another one selects the pods, this one would close nothing, and would open the client port to all.
+*/}}
+{{- if not (or $isChosen .Values.auth.peer.secureTransport) }}
+  {{- $policies := (lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace "").items }}
+  {{- $isEnabled = not (include "etch.isIsolated" (list . $policies)) }}
+{{- end }}
+{{- if $isEnabled }}
 {{- $members := dict "matchLabels" (include "etch.selector" . | fromYaml) | toJson }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

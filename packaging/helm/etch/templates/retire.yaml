@@ -1,8 +1,8 @@
 {{- /*
 Removes the members beyond replicaCount before their pods stop. A ConfigMap first overrides the
 member list, so that a removed member that restarts stays out. Helm deletes it after the last hook,
-also if one fails. The last hook writes the new list, so that the old one never applies again. The
-job runs once more afterwards, for pods of the chart 0.4, which do not read the override.
+also if one fails. The last hook writes the new list, so that the old one never applies again.
+With retiringCount, the surplus pods keep running, and the job runs after they have the new list.
 
 An upgrade runs it only when scaling down, so that others need no quorum. A rollback uses the hook
 as it was stored, when the later size was unknown. So it always runs it, with all possible names.
@@ -47,7 +47,7 @@ apiVersion: batch/v1
 kind: Job
 {{ include "etch.metadata" (list . "-retire") }}
   annotations:
-    helm.sh/hook: pre-rollback,post-rollback{{ if $scalesDown }},pre-upgrade{{ end }}{{ if or $scalesDown .Values.retiringCount }},post-upgrade{{ end }}
+    helm.sh/hook: pre-rollback{{ if $scalesDown }},pre-upgrade{{ end }}{{ if .Values.retiringCount }},post-upgrade,post-rollback{{ end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1

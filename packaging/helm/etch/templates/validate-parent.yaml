@@ -1,7 +1,7 @@
 {{- /* Values that parent charts set for Bitnami's chart, or read themselves, must agree with what this chart does. */}}
 {{- $name := include "etch.name" . }}
 {{- $auth := .Values.auth }}
-{{- if and (include "etch.hasKnownParent" .) (has .Values.image.repository (list "bitnami/etcd" "bitnamilegacy/etcd" "milvusdb/etcd")) }}
+{{- if has .Values.image.repository (list "bitnami/etcd" "bitnamilegacy/etcd" "milvusdb/etcd") }}
   {{- fail (printf "%s is not an image of etch: set image.registry, image.repository and image.tag" .Values.image.repository) }}
 {{- end }}
 

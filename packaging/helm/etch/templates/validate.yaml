@@ -42,9 +42,6 @@
 {{- else if and $snapshot.enabled (eq $snapshot.existingClaim .Values.archive.existingClaim) }}
   {{- fail "startFromSnapshot and archive need separate claims" }}
 {{- end }}
-{{- if and (or $snapshot.enabled $selectsFromArchive .Values.setAside .Values.auth.rbac.resetPassword) (include "etch.imageVersion" . | default "0.5.0" | semverCompare "<0.5.0-0") }}
-  {{- fail "setAside, startFromSnapshot, resetPassword, restoreTime and restoreHistory need the image of etch 0.5 or newer: if it is one, set image.version" }}
-{{- end }}
 {{- if gt (include "etch.podCount" . | int) 9 }}
   {{- fail "replicaCount and retiringCount add up to more than 9" }}
 {{- end }}
