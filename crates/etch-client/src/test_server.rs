@@ -54,7 +54,7 @@ impl TestServer {
         Self::start_with(binary, &[]).await
     }
 
-    /// Starts `binary`, which must be etch 0.5 or later, with further flags. They must not change the
+    /// Starts `binary`, which must be etch, with further flags. They must not change the
     /// log's output, format or level, because the address is read from it. `ETCD_` variables are ignored.
     ///
     /// # Errors
@@ -118,7 +118,6 @@ impl TestServer {
             let log = String::from_utf8_lossy(&fs::read(self.directory.join("log"))?).into_owned();
             let problem = match (exit, log.lines().find_map(endpoint_in)) {
                 (Some(status), _) => format!("ended with {status}"),
-                (None, Some(url)) if url.ends_with(":0") => "is older than etch 0.5".to_owned(),
                 (None, Some(url)) => return Ok(url),
                 (None, None) if began.elapsed() > START_TIMEOUT => {
                     "logged no address; is it etch?".to_owned()

@@ -85,11 +85,6 @@ export const dateText = (ms: number): string =>
 
 /** Returns all findings, the worst first. */
 export function findingsOf(cluster: Cluster): Finding[] {
-  // Behind a load balancer, an older member may respond.
-  if (!cluster.quorum) {
-    const [short, title, advice] = [t("uncheckedShort"), t("stateUnknown"), t("uncheckedAdvice")];
-    return [{ id: "unchecked", tone: "info", short, title, advice }];
-  }
   return (cluster.findings ?? []).map((reported) => {
     const { kind, member_ids = [], url, certificate, cause, remedy, detail } = reported;
     const members = member_ids.flatMap((id) => cluster.members.filter((it) => it.id === id));

@@ -25,8 +25,8 @@ pub type EndpointCheck = (String, Result<bool, String>);
 
 /// Whether a member's description of the cluster may be incomplete, so that the client should also
 /// examine the members over their client ports. This is the case if the member knows no leader (it
-/// may be on the minority side of a partition), could not check all members, or sent no quorum
-/// information.
+/// may be on the minority side of a partition) or could not check all members, or if the
+/// description is only Go's list of members, which has no quorum.
 #[must_use]
 pub fn is_partial(cluster: &MembersResponse) -> bool {
     let knows_no_leader = cluster.leader == 0;

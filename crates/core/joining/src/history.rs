@@ -7,7 +7,7 @@
 //! is therefore identified by its cluster ID and the fingerprint of the snapshot from which it
 //! began.
 
-use types::{LogIndex, Term};
+use types::Term;
 
 use crate::protocol::Running;
 use crate::start_check::Stored;
@@ -51,12 +51,10 @@ impl Running {
             (0, 0) => true,
             // Only one member has a fingerprint. The other may have been restored from the same
             // snapshot by etch 0.5, so compare the source cluster and the snapshot's index instead.
-            // A member that still runs etch 0.5 does not report that index.
             (0, _) | (_, 0) => {
                 let (_, our_index) = ours.last;
                 let (_, their_index) = theirs.last;
-                let is_index_unknown = our_index == LogIndex(0) || their_index == LogIndex(0);
-                self.origin == other.origin && (our_index == their_index || is_index_unknown)
+                self.origin == other.origin && our_index == their_index
             }
             (ours, theirs) => ours == theirs,
         }

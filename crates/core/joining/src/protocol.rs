@@ -52,8 +52,7 @@ pub struct Hello {
     /// Whether the sender has no data, and wants to join.
     pub is_empty: bool,
     /// Whether the sender would take the ID that `member add` has reserved for it; see
-    /// [`Reservation`]. etch 0.5 never takes a reserved ID.
-    #[serde(default)]
+    /// [`Reservation`].
     pub takes_reservation: bool,
 }
 
@@ -115,7 +114,6 @@ pub enum State {
         obstacle: Option<String>,
         /// If its data is corrupt: the last log index that a recovery from that data would keep.
         /// `None` if no recovery is possible.
-        #[serde(default)]
         salvageable: Option<LogIndex>,
     },
     /// It has data.
@@ -139,47 +137,36 @@ pub struct Running {
     /// The cluster's decision about the sender of the [`Hello`].
     pub verdict: Option<Verdict>,
     /// The term of the entry `committed`; 0 if unknown.
-    #[serde(default)]
     pub committed_term: Term,
     /// Whether the member has applied the log up to `committed`, so that `voters` and `removed`
     /// include all changes up to that index. The field is not sent to other members.
     #[serde(skip)]
     pub is_applied: bool,
     /// The former members.
-    #[serde(default)]
     pub removed: BTreeSet<NodeId>,
     /// Whether several members have published their client URLs, which a member does when it
     /// starts. This distinguishes a cluster that has been in service from a cluster that has only
     /// been restored.
-    #[serde(default)]
     pub is_established: bool,
     /// Whether the responder's `--initial-cluster` lacks the sender.
-    #[serde(default)]
     pub is_sender_unlisted: bool,
     /// Why the responder stays out of the cluster, if it does.
-    #[serde(default)]
     pub fence: Option<Fence>,
     /// How much of the log of `origin` went into this cluster.
-    #[serde(default)]
     pub source_log: SourceLog,
     /// The writes that the operator knowingly gave up by choosing the responder with
     /// `--recover-from`. For each member of `origin` that was among the choices, this holds the
     /// term and index of that member's last write. The map is empty unless the cluster was
     /// recovered from the responder; see [`Offer`](crate::Offer).
-    #[serde(default)]
     pub waived: BTreeMap<NodeId, (Term, LogIndex)>,
     /// An upper bound for the position of the last write in the responder's log, committed or not.
-    /// etch 0.5 does not send it.
-    #[serde(default)]
+    /// `None` until raft has reported its log.
     pub last_write: Option<(Term, LogIndex)>,
     /// Whether the responder has passed its [`StartCheck`](crate::StartCheck), and runs raft.
-    #[serde(default)]
     pub has_started: bool,
     /// The encoded [`types::TermJumps`] of its log; empty if unknown.
-    #[serde(default)]
     pub term_jumps: Vec<u8>,
     /// The membership entry that `member add` has made for the sender of the [`Hello`].
-    #[serde(default)]
     pub reservation: Option<Reservation>,
 }
 
@@ -245,8 +232,8 @@ impl Running {
         }
     }
 
-    /// An upper bound for the position of the last write. A member that runs etch 0.5 does not
-    /// report it. The result is then the commit position, which may be below the last write.
+    /// An upper bound for the position of the last write. If the member does not know it yet,
+    /// the result is the commit position, which may be below the last write.
     pub(crate) fn last_write(&self) -> (Term, LogIndex) {
         self.last_write.unwrap_or((self.committed_term, self.committed))
     }
@@ -345,9 +332,7 @@ pub enum Source {
 /// this holds everything on which the result depends.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct RestorePoint {
-    /// The SHA-256 of the snapshot file to restore instead of the archive. A restore from a file
-    /// has no variant of its own in [`Source`]: replies include the plan, so a new variant would
-    /// keep etch 0.4 from parsing any reply from the restored cluster.
+    /// The SHA-256 of the snapshot file to restore instead of the archive.
     pub snapshot: Option<[u8; 32]>,
     /// Which of the cluster histories in the archive is restored; empty for a snapshot file.
     pub history: String,
@@ -383,7 +368,7 @@ pub struct Presence {
     /// Whether it has begun to shut down.
     pub is_stopping: bool,
     /// Whether it has no data yet and may become a voter, unlike a standby, which must stay a
-    /// learner. etch 0.4 never sets this field.
+    /// learner.
     pub wants_vote: bool,
 }
 

@@ -266,7 +266,7 @@ impl<'a> Survey<'a> {
     /// given them up.
     fn covers(&self, successor: &Running, (id, member): (NodeId, &Running)) -> bool {
         // The position is only an upper bound, so the result may be false although no write is
-        // missing. For members that run etch 0.5, see `Running::last_write`.
+        // missing.
         let last_write = member.last_write();
         self.side(successor).any(|(_, state)| {
             let is_waived = state.waived.get(&id).is_some_and(|waived| last_write <= *waived);

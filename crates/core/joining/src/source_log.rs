@@ -25,7 +25,6 @@ pub struct SourceLog {
     pub fingerprint: u64,
     /// If the old cluster had itself been restored from a snapshot: the `fingerprint` of that
     /// earlier snapshot. Otherwise 0.
-    #[serde(default)]
     pub source_fingerprint: u64,
 }
 

@@ -102,8 +102,8 @@ async fn report(call: &Call) -> Result<Option<Severity>, Stop> {
 fn other_causes(hints: &[String]) -> Option<String> {
     let mentions = |part| hints.iter().any(|hint| hint.contains(part));
     let cause = if mentions("is not responding") || mentions("i/o timeout") {
-        "a member that still loads its data or looks for its cluster is silent too, and so are \
-         Go's etcd and etch 0.5 until a majority has started"
+        "a member that still loads its data or looks for its cluster is silent too, and so is \
+         Go's etcd until a majority has started"
     } else if mentions("the member has stopped") {
         "a member with too many client connections closes new ones too"
     } else {

@@ -44,7 +44,7 @@ impl EachMember {
             };
             let response = match response {
                 Ok(Some(response)) => Ok(response),
-                Ok(None) => Err("it is not etch 0.3 or later".to_owned()),
+                Ok(None) => Err("it is not etch".to_owned()),
                 Err(error) => Err(error.connection_failure().unwrap_or_else(|| error.to_string())),
             };
             (member.name.clone(), response)

@@ -24,7 +24,7 @@ fn run(call: &Call) -> Result<(), Stop> {
             let request = RaiseVersionRequest { version: call.arg(0), dry_run };
             session.client.raise_version(request).await.map_err(|error| match error.code() {
                 Some(Code::Unimplemented) => {
-                    failed(error).with_hint("name a member of etch 0.5 or later with --endpoints")
+                    failed(error).with_hint("name a member of etch with --endpoints")
                 }
                 _ => failed(error),
             })

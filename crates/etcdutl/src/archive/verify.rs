@@ -82,9 +82,7 @@ fn drill(archive: &Archive) -> Result<(), Stop> {
     print(&format!("restored revision {}, entry {}\n", newest.revision, newest.index))?;
     let Some((index, recorded)) = digest else {
         let stop = Stop::error(1, "the cluster recorded no hash to check the result against");
-        return Err(stop.with_hint(
-            "`etcdctl archive base` records one; the writer must run etch 0.4 or later",
-        ));
+        return Err(stop.with_hint("`etcdctl archive base` records one"));
     };
     plan.last = index;
     // Start from an earlier base. One at `index` itself would leave no replay to verify.

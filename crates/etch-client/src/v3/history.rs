@@ -53,7 +53,7 @@ impl Client {
     /// Makes the archive's writer store a base backup. The client's timeout must cover the upload.
     ///
     /// # Errors
-    /// Fails if the member is not the writer or older than etch 0.4, or if its store fails.
+    /// Fails if the member is not the writer, or if its store fails.
     pub async fn archive_base(&self) -> Result<ArchiveBaseResponse, Error> {
         self.call("/etch.Archive/Base", Repeat::Unsent, ArchiveBaseRequest {}).await
     }
@@ -61,7 +61,7 @@ impl Client {
     /// Raises the cluster version, or tells what that would rule out.
     ///
     /// # Errors
-    /// Fails if the member is not etch 0.5 or later, or if a member or v2 data prevents the version.
+    /// Fails if the member is not etch, or if a member or v2 data prevents the version.
     pub async fn raise_version(
         &self,
         request: RaiseVersionRequest,
@@ -79,8 +79,7 @@ impl Client {
     }
 
     /// Like [`Self::top`], but counts the clients that the member throttles. Returns `None` if no
-    /// endpoint is etch 0.4 or later. From etch 0.5 on, a duration of 0 returns those of the last
-    /// 15 s at once.
+    /// endpoint is etch. A duration of 0 returns those of the last 15 s at once.
     ///
     /// # Errors
     /// As for [`Self::changes`].

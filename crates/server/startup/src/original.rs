@@ -78,7 +78,7 @@ impl Search {
         let timeout = if is_advertised { TIMEOUT } else { FOREIGN_TIMEOUT };
         let response = client.call(&url, Call::get(PRESENCE_PATH), timeout).await.ok()?;
         if response.status == StatusCode::NOT_FOUND {
-            // Go's etcd and etch before 0.4 tell only whose URL this is.
+            // Go's etcd tells only whose URL this is.
             let (cluster, members) =
                 client.get_members(std::slice::from_ref(&url), timeout).await.ok()?;
             let is_own = members.iter().any(|it| it.id == self.id && it.peer_urls.contains(&url));

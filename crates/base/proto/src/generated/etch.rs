@@ -345,7 +345,6 @@ pub struct MembersResponse {
     pub certificates: ::prost::alloc::vec::Vec<Certificate>,
     #[prost(uint64, tag = "9")]
     pub cluster_id: u64,
-    /// Absent in the responses of etch 0.3 and earlier, which have no findings either.
     #[prost(message, optional, tag = "10")]
     pub quorum: ::core::option::Option<Quorum>,
     /// The most severe first; empty if the cluster is healthy.

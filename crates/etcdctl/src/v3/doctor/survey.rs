@@ -160,8 +160,7 @@ async fn view_from(client: Client) -> Result<MembersResponse, Error> {
     let header = listed.header.unwrap_or_default();
     let timeout = EXAMINATION_TIMEOUT + client.dial_timeout();
     if let Some(view) = client.with_time_limit(Some(timeout)).member_states().await? {
-        let cluster_id = if view.quorum.is_some() { view.cluster_id } else { header.cluster_id };
-        return Ok(MembersResponse { cluster_id, ..view });
+        return Ok(view);
     }
 
     // A gRPC proxy lists only proxies, without IDs.

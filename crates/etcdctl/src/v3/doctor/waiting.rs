@@ -9,9 +9,6 @@ use serde::Deserialize;
 use super::metrics::Metrics;
 use super::probe::read;
 
-/// What etch 0.4 and 0.5 put before the reason, while automatic membership holds a member back.
-const OLD_PREFIX: &str = "[-]membership failed: ";
-
 /// The body of `/etch/waiting`.
 #[derive(Deserialize)]
 struct Body {
@@ -78,8 +75,5 @@ pub(super) async fn add_reasons(client: &Client, cluster: &mut MembersResponse, 
 /// Returns why the only endpoint of `client` serves no clients, if it says so.
 pub(in crate::v3) async fn ask_why(client: &Client) -> Option<Waiting> {
     let body = client.waiting_report().await?;
-    if let Some(reason) = body.strip_prefix(OLD_PREFIX) {
-        return Some(Waiting { reason: reason.trim_end().to_owned(), members: Vec::new() });
-    }
     serde_json::from_str::<Body>(&body).ok().map(|body| body.waiting)
 }

@@ -61,7 +61,7 @@ async fn disable(Session { client, call, .. }: Session) -> Result<(), Stop> {
             instance.endpoint()
         );
         return Err(Stop::error(FAILED, message).with_hint(&format!(
-            "it must be registered by a running `etcdctl service` 0.4 or later, whose user may read {DISABLED_PREFIX}/"
+            "it must be registered by a running `etcdctl service`, whose user may read {DISABLED_PREFIX}/"
         )));
     }
     print(&format!("Disabled {} of {}\n", instance.endpoint(), instance.service))

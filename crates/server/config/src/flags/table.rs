@@ -93,7 +93,7 @@ flags! {
 
     /// Replicate the remaining time of leases, so that a new leader does not start them over.
     pub(crate) experimental_enable_lease_checkpoint: bool = "true", Clients;
-    /// Tell clients the version that peers see (3.5.33 or the cluster's), as etch 0.4 did, not 3.7.
+    /// Tell clients the version that peers see (3.5.33 or the cluster's), not 3.7.
     pub report_peer_version: bool = "false", Clients;
     /// Serve the v3 API as JSON under /v3.
     pub enable_grpc_gateway: bool = "true", Clients;

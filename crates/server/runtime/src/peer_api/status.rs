@@ -34,10 +34,9 @@ pub struct PeerStatus {
     /// `None` unless the member writes the archive now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveProgress>,
-    /// `None` for Go's etcd, and for etch 0.3 and earlier.
+    /// `None` for Go's etcd.
     pub report: Option<Report>,
-    /// The member's clock, in milliseconds since 1970; `None` for Go's etcd, and for etch 0.3 and
-    /// earlier.
+    /// The member's clock, in milliseconds since 1970; `None` for Go's etcd.
     pub unix_ms: Option<i64>,
     /// The cluster that the response's header names.
     #[serde(skip)]
@@ -76,8 +75,8 @@ pub struct MemberStats {
     pub database_bytes: u64,
     /// Bytes in use within that file.
     pub used_bytes: u64,
-    /// Bytes that count towards the quota; `None` for etch 0.5 and earlier.
-    pub quota_used_bytes: Option<u64>,
+    /// Bytes that count towards the quota.
+    pub quota_used_bytes: u64,
     /// The quota; negative for none.
     pub quota_bytes: i64,
 }
@@ -177,7 +176,7 @@ pub(crate) async fn own(handle: &Handle) -> PeerStatus {
         applied: status.applied,
         database_bytes: status.db_size,
         used_bytes: status.db_size_in_use,
-        quota_used_bytes: Some(handle.quota_used_bytes()),
+        quota_used_bytes: handle.quota_used_bytes(),
         quota_bytes: handle.options().quota_bytes,
     };
     PeerStatus {

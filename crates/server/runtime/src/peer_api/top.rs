@@ -57,7 +57,7 @@ impl Handle {
 
     fn parse_top(&self, response: PeerResponse) -> Result<TopResponse, String> {
         match response.status {
-            StatusCode::NOT_FOUND => Err("it runs Go's etcd or an older etch".to_owned()),
+            StatusCode::NOT_FOUND => Err("it runs Go's etcd".to_owned()),
             _ if response.cluster_id() != Some(self.cluster_id()) => {
                 Err("the server at its address is not a member of this cluster".to_owned())
             }

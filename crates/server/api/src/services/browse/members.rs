@@ -74,7 +74,7 @@ async fn observe(
         Err(silence) => return (silent(&silence), None),
     };
     let received_ms = unix_ms(SystemTime::now());
-    let gap = "it runs Go's etcd or an older etch, whose peer port does not report its state";
+    let gap = "it runs Go's etcd, whose peer port does not report its state";
     let observation = Observation {
         cluster_id: status.cluster_id.map(|id| id.0),
         clock_offset_ms: status
@@ -121,7 +121,7 @@ fn responding(status: PeerStatus) -> pb::MemberState {
         has_figures: status.stats.is_some(),
         is_go: status.stats.is_none(),
         database_bytes: stats.database_bytes,
-        used_bytes: stats.quota_used_bytes.unwrap_or(stats.used_bytes),
+        used_bytes: stats.quota_used_bytes,
         quota_bytes: stats.quota_bytes,
         certificates: status.certificates.into_iter().map(certificate).collect(),
         archive: status.archive.map(archive),
