@@ -1,26 +1,24 @@
 //! Decides whether a command line is for the v2 or the v3 API.
 //!
-//! A command that only one API has is run with that API. For the others, `ETCDCTL_API` decides if
-//! it is set. Otherwise, a command line that is only valid for one API is run with that API. For a
-//! command line that is valid for both, the cluster is asked: `get /k` is run with the API whose
-//! store has the key.
+//! `ETCDCTL_API` decides, and a command that cannot work on that API's keys fails. Without the
+//! variable, a command or flag that only one API has selects it. `by_data` decides the rest.
 //!
 //! Source:     decision 0042.
 
 use std::cmp::Ordering;
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal as _;
-use std::time::Duration;
 
-use cli::{Call, Request, Stop, hint, note, print};
-use etch_client::Client;
-use etch_client::etcdserverpb::RangeRequest;
+use cli::{Call, Request, Stop, print};
 
+use crate::by_data::{self, Topic};
 use crate::{global_flags, other_api, v2, v3};
 
-/// Timeout for asking the cluster which store has a key. If there is no response in time, v3 is
-/// used.
-const TIME_MAX: Duration = Duration::from_secs(1);
+/// The commands that touch no key or user of either API, apart from keys of their own such as a
+/// lock. They run whatever the variable says. `template` follows the variable by itself.
+const ALWAYS_RUN: &str = "alarm archive backup check cluster-health compaction completion console \
+    defrag doctor downgrade elect endpoint lease lock man member move-leader service snapshot \
+    template top upgrade version";
 
 /// Flags that etch has added to v3's `get`. They make it a command that only v3 has.
 const ADDED_TO_GET: [&str; 3] = ["search", "at", "from"];
@@ -44,9 +42,8 @@ impl Api {
 enum Choice {
     /// The command line is for this API.
     Is(Api),
-    /// The command line is valid for both APIs, so the cluster is queried. If the command has a
-    /// key, the store that contains the key decides.
-    Ask(Option<Vec<u8>>),
+    /// Both APIs have the command, so the cluster is asked.
+    Ask(Topic),
 }
 
 /// Runs a command line with the right API.
@@ -63,10 +60,7 @@ pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
             let stop = call.with_choices(stop);
             let usage = (is_misuse && !stop.has_hint()).then(|| call.usage("etcdctl"));
             let stop = stop.with_hints(usage);
-            // Scripts read the error from the last line, because Go's v3 commands print log lines
-            // before it.
-            let is_for_script = api == Api::V3 && !std::io::stderr().is_terminal();
-            if is_for_script { stop.with_hints_first() } else { stop }
+            if api == Api::V3 { for_scripts(stop) } else { stop }
         }),
     }
 }
@@ -96,31 +90,70 @@ fn of_variable(value: &OsStr) -> Result<Option<Api>, Stop> {
 /// Chooses the API, and parses the command line for it.
 fn read(variable: Option<Api>, args: &[OsString]) -> Result<(Api, Request), Stop> {
     let (new, old) = (v3::PROGRAM.read(args), v2::PROGRAM.read(args));
-    let api = match choose(variable, args, &new, &old) {
-        Choice::Is(api) => api,
-        Choice::Ask(key) => ask(&new, key),
-    };
+    let choice = choose(variable, args, &new, &old);
+    let api = if choice == Choice::Is(Api::V2) { Api::V2 } else { Api::V3 };
 
-    // The user may have written the global flags with the names of the other API.
-    let translated = global_flags::translate(args, api);
-    let mut request = match api {
-        Api::V2 => old
-            .or_else(|_| v2::PROGRAM.read(&translated))
-            .map_err(|stop| other_api::for_v2(args, stop))?,
-        Api::V3 => new
-            .or_else(|_| v3::PROGRAM.read(&translated))
-            .map_err(|stop| other_api::for_v3(args, stop))?,
-    };
-
-    if let Request::Run(_, call) = &mut request {
-        if (api, variable) == (Api::V3, Some(Api::V2)) {
-            global_flags::apply_v2_variables(call);
-        }
-        if let Some(text) = other_api::of_separate_data(call, api, variable) {
-            hint(&text);
+    let mut request = parse(api, args)?;
+    if let (Some(selected), Request::Run(_, call)) = (variable, &request) {
+        if takes_v2_flag(call) {
+            request = parse(api, &with_v2_flag(args, call, selected))?;
+        } else if selected != api && !ALWAYS_RUN.split(' ').any(|name| name == call.path[0].name) {
+            return Err(refusal(call, api));
         }
     }
+
+    let (Api::V3, Request::Run(_, call)) = (api, &mut request) else { return Ok((api, request)) };
+    global_flags::apply_v2_variables(call, variable);
+
+    let leans_to_v3 = !matches!(&old, Ok(Request::Run(_, old)) if is_plain(old));
+    if let Choice::Ask(topic) = choice
+        && let Some(args) = by_data::ask(call, topic, leans_to_v3).map_err(for_scripts)?
+    {
+        return Ok((Api::V2, v2::PROGRAM.read(&args)?));
+    }
     Ok((api, request))
+}
+
+/// Parses a command line, whose global flags may have the names of the other API.
+fn parse(api: Api, args: &[OsString]) -> Result<Request, Stop> {
+    let program = if api == Api::V2 { &v2::PROGRAM } else { &v3::PROGRAM };
+    let request = program.read(args).or_else(|_| program.read(&global_flags::translate(args, api)));
+    request.map_err(|stop| match api {
+        Api::V2 => other_api::for_v2(args, stop),
+        Api::V3 => other_api::for_v3(args, stop),
+    })
+}
+
+/// Whether the command can work on the keys of either API.
+fn takes_v2_flag(call: &Call) -> bool {
+    let has_flag = call.path[0].flags.iter().any(|flag| flag.names[0] == "v2");
+    has_flag && (call.name() != "get" || call.flags.is_given("search"))
+}
+
+/// Adds the `--v2` that the variable stands for, unless the flag is given.
+fn with_v2_flag(args: &[OsString], call: &Call, selected: Api) -> Vec<OsString> {
+    let mut args = args.to_vec();
+    if !call.flags.is_given("v2") {
+        let after_flags = call.separator.map_or(0, |before| call.arguments.len() - before + 1);
+        args.insert(args.len() - after_flags, format!("--v2={}", selected == Api::V2).into());
+    }
+    args
+}
+
+/// Makes the error for a command of `api` while the variable selects the other one.
+fn refusal(call: &Call, api: Api) -> Stop {
+    let (own, other) = if api == Api::V2 { (2, 3) } else { (3, 2) };
+    let text = format!(
+        "this `{}` works only on v{own}, but ETCDCTL_API={other} selects v{other}, whose keys and \
+         users are separate; set ETCDCTL_API={own}, or unset it",
+        call.name()
+    );
+    Stop::error(v3::session::FAILED, text)
+}
+
+/// Scripts read the error from the last line, because Go's v3 commands print log lines before it.
+fn for_scripts(stop: Stop) -> Stop {
+    if std::io::stderr().is_terminal() { stop } else { stop.with_hints_first() }
 }
 
 /// Returns the API that alone has the command, such as v3 for `member replace`.
@@ -176,103 +209,33 @@ fn choose(
         (Err(_), _) if sole == Some(Api::V2) => Choice::Is(Api::V2),
         (Err(_), Ok(Request::Print(_))) => Choice::Is(Api::V2),
         _ if variable.is_some() => Choice::Is(Api::V3),
-        (Ok(Request::Run(_, call)), Ok(Request::Run(_, old))) => choose_by_arguments(call, old),
+        (Ok(Request::Run(_, call)), _) => choose_by_arguments(call),
         (Err(_), Ok(Request::Run(_, old))) if is_plain(old) => Choice::Is(Api::V2),
         _ => Choice::Is(Api::V3),
     }
 }
 
-/// Decides about a command that exists in both APIs, and whose flags are valid in both.
-fn choose_by_arguments(call: &Call, old: &Call) -> Choice {
-    let path: Vec<&str> = call.path.iter().map(|command| command.name).collect();
-    let has_urls = call.flags.is_given("peer-urls");
-    match (&path[..], call.arguments.len()) {
-        (["completion" | "man" | "version", ..], _) => Choice::Is(Api::V3),
-        // Only v2 has the forms `member add NAME URL` and `member update ID URL`.
-        (["member", "add" | "update"], 2) if !has_urls => Choice::Is(Api::V2),
-        _ if !is_plain(old) => Choice::Is(Api::V3),
-        (["get" | "watch"], 1) => {
-            // The root directory of v2 always exists, so its existence proves nothing.
-            let is_key = call.bytes(0).iter().any(|byte| *byte != b'/');
-            Choice::Ask(is_key.then(|| call.bytes(0).to_vec()))
-        }
-        // In v3, the second argument is the end of a range. v2 has no ranges.
-        (["get" | "watch"], _) => Choice::Is(Api::V3),
-        _ => Choice::Ask(None),
-    }
-}
-
-/// The API that the contents of the two stores select, for a command line that is valid for both.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
-    V2,
-    V3,
-    /// The keys are in v2, and only an earlier write to v3, such as a lock, decides for v3.
-    V3SinceWritten,
-}
-
-/// Asks the cluster which API to use.
-fn ask(request: &Result<Request, Stop>, key: Option<Vec<u8>>) -> Api {
-    let Ok(Request::Run(_, call)) = request else { return Api::V3 };
-    let mut verdict = Verdict::V3;
-    let _ = crate::runtime::run(async {
-        if let Some(client) = v3::session::silent_client(call).await {
-            let client = client.with_time_limit(Some(TIME_MAX));
-            let asked = tokio::time::timeout(TIME_MAX * 2, holder(&client, key));
-            verdict = asked.await.unwrap_or(Verdict::V3);
-        }
-        Ok(())
-    });
-
-    let name = call.name();
-    match verdict {
-        Verdict::V2 => note(&format!(
-            "using the v2 API, since v3 found nothing; set ETCDCTL_API=3 to query only v3 ({name})"
-        )),
-        Verdict::V3SinceWritten => hint(&format!(
-            "v2 has keys, but `{name}` uses v3, because v3 has been written to, if only by a lock; \
-             set ETCDCTL_API=2 for v2's output and exit codes, or ETCDCTL_API=3 to hide this hint"
-        )),
-        Verdict::V3 => {}
-    }
-    if verdict == Verdict::V2 { Api::V2 } else { Api::V3 }
-}
-
-/// Finds the API whose store has the key. If there is no key, or if both stores or neither have
-/// it, the result is v3, unless nothing was ever written to v3 and v2 has keys.
-async fn holder(client: &Client, key: Option<Vec<u8>>) -> Verdict {
-    let request = RangeRequest {
-        key: key.clone().unwrap_or_else(|| vec![0]).into(),
-        count_only: true,
-        ..RangeRequest::default()
-    };
-    let Ok(found) = client.range(request.clone()).await else { return Verdict::V3 };
-    if found.count > 0 {
-        return Verdict::V3;
-    }
-
-    let Ok(old) = client.v2() else { return Verdict::V3 };
-    let keys = old.keys();
-    let how = etch_client::v2::Get::default();
-    if let Some(key) = &key
-        && keys.get(key, how).await.is_ok()
+/// Decides about a command line that is valid for v3. Flags for the connection select nothing.
+fn choose_by_arguments(call: &Call) -> Choice {
+    let mut own_flags = call.path.iter().flat_map(|command| command.flags);
+    if own_flags.any(|flag| call.flags.is_given(flag.names[0]))
+        || ["write-out", "hex"].iter().any(|flag| call.globals.is_given(flag))
     {
-        return Verdict::V2;
-    }
-    let root = keys.get("/", how).await;
-    let has_keys = root.is_ok_and(|root| root.node.nodes.is_some_and(|nodes| !nodes.is_empty()));
-    if !has_keys {
-        return Verdict::V3;
-    }
-    if found.header.is_some_and(|header| header.revision <= 1) {
-        return Verdict::V2;
+        return Choice::Is(Api::V3);
     }
 
-    // The user may have expected v2 if the key is missing in both stores. A command without a key
-    // gets the hint only while v3 has no keys.
-    let everything = RangeRequest { range_end: vec![0].into(), ..request };
-    let is_surprise = key.is_some() || client.range(everything).await.is_ok_and(|it| it.count == 0);
-    if is_surprise { Verdict::V3SinceWritten } else { Verdict::V3 }
+    let path: Vec<&str> = call.path.iter().map(|command| command.name).collect();
+    match (&path[..], call.arguments.len()) {
+        // Only v2 has the forms `member add NAME URL` and `member update ID URL`.
+        (["member", "add" | "update"], 2) => Choice::Is(Api::V2),
+        (["member", "list" | "remove"], _) => Choice::Ask(Topic::Members),
+        // In v3, a second argument is the end of a range, or a command to run.
+        (["get"], 1) => Choice::Ask(Topic::Get),
+        (["watch"], 1) if call.separator.is_none() => Choice::Ask(Topic::Watch),
+        (["auth", "disable"], _) => Choice::Ask(Topic::AuthDisable),
+        (["auth" | "user" | "role", _], _) => Choice::Ask(Topic::Auth),
+        _ => Choice::Is(Api::V3),
+    }
 }
 
 #[cfg(test)]
@@ -341,23 +304,38 @@ mod tests {
 
     #[test]
     fn ambiguous_commands_query_the_cluster_for_the_api() {
-        for (line, key) in [
-            ("get k", Some("k")),
-            ("get /dir/k", Some("/dir/k")),
-            ("watch /k", Some("/k")),
-            ("get /", None),
-            ("member list", None),
-            ("member remove 1f", None),
-            ("user list", None),
-            ("auth enable", None),
+        for (line, topic) in [
+            ("get k", Topic::Get),
+            ("get /dir/k --user a:b", Topic::Get),
+            ("watch /k", Topic::Watch),
+            ("member list", Topic::Members),
+            ("member remove 1f", Topic::Members),
+            ("user list", Topic::Auth),
+            ("--user a:b auth disable", Topic::AuthDisable),
         ] {
-            let key = key.map(|key| key.as_bytes().to_vec());
-            assert_eq!(chosen(line), Choice::Ask(key), "{line}");
+            assert_eq!(chosen(line), Choice::Ask(topic), "{line}");
         }
     }
 
     #[test]
-    fn a_command_that_only_one_api_has_ignores_the_variable() {
+    fn the_variable_refuses_exactly_the_commands_for_the_other_keys() {
+        let refused = |program: &cli::Program, variable| {
+            let is_refused = |name: &&str| {
+                let read = read(Some(variable), &[OsString::from(name)]);
+                read.is_err_and(|stop| stop.text().contains("works only on"))
+            };
+            let names = program.commands.iter().map(|command| command.name);
+            names.filter(is_refused).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(refused(&v3::PROGRAM, Api::V2), "put del txn wait revert make-mirror");
+        assert_eq!(
+            refused(&v2::PROGRAM, Api::V3),
+            "mk mkdir rm rmdir ls set setdir update updatedir exec-watch import"
+        );
+    }
+
+    #[test]
+    fn a_command_that_only_one_api_has_is_parsed_for_that_api() {
         for (line, expected) in [
             ("doctor", Api::V3),
             ("help lock", Api::V3),

@@ -7,7 +7,7 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
-use cli::{Call, Flag, Kind, hint};
+use cli::{Call, Flag, Kind};
 
 use crate::choose::Api;
 use crate::{v2, v3};
@@ -108,18 +108,14 @@ fn take(args: &[OsString]) -> Option<(Given<'_>, &[OsString])> {
     Some((Given { name, value: Some(value) }, rest))
 }
 
-/// Fills the unset flags of a v3 command from v2's variables. `template` only gets a hint: it has
-/// always run in such shells, with settings of its own that these variables could break.
-pub(crate) fn apply_v2_variables(call: &mut Call) {
+/// Fills the unset flags of a v3 command from v2's variables. `ETCDCTL_API=3` leaves only those for
+/// the endpoints, without which the command would act on another cluster.
+pub(crate) fn apply_v2_variables(call: &mut Call, selected: Option<Api>) {
     for (old, new) in INHERITED {
         let is_set = call.globals.is_given(new) || variable(new).is_some();
-        let Some(value) = variable(old).filter(|_| !is_set) else { continue };
-
-        if call.name() != "template" {
+        let applies = new == "endpoints" || selected != Some(Api::V3);
+        if let Some(value) = variable(old).filter(|_| applies && !is_set) {
             call.globals.set_text(new, value);
-        } else if !call.flags.is_given("node") {
-            let [old, new] = [old, new].map(variable_name);
-            hint(&format!("`template` ignores {old}; it reads {new}"));
         }
     }
 }

@@ -6,8 +6,9 @@
 //! Invariants: standard output and exit codes are those of Go's etcdctl: of version 3.4 for v2, and of 3.5 for v3.
 //! Source:     Go's etcdctl; etcdctl 3.4; decision 0042.
 //!
-//! Reading order: `choose` (decides which API is used), then `v3` and `v2`.
+//! Reading order: `choose` and `by_data` (decide which API is used), then `v3` and `v2`.
 
+mod by_data;
 mod choose;
 mod completion;
 mod global_flags;

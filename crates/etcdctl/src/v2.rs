@@ -11,7 +11,7 @@ mod auth;
 mod backup;
 mod cluster_health;
 mod exec_watch;
-mod format;
+pub(crate) mod format;
 mod import;
 mod json;
 mod keys;
@@ -106,9 +106,8 @@ pub(crate) static PROGRAM: Program = Program {
         crate::completion::COMMAND,
     ],
     notes: "ENVIRONMENT:\n   \
-            ETCDCTL_API=2 selects the v2 API for get, watch, member, user, role and auth; other \
-            commands do not need it.\n   \
-            The commands that only v3 has work too, and `etcdctl help COMMAND` describes them:\n   \
+            ETCDCTL_API=2 selects the keys and users of v2; commands that need those of v3 then fail.\n   \
+            `etcdctl help COMMAND` also describes the commands that only v3 has:\n   \
             alarm, apply, archive, check, compaction, console, defrag, del, diff, doctor, downgrade,\n   \
             du, elect, endpoint, export, history, lease, lock, make-mirror, man, move-leader, put,\n   \
             revert, service, snapshot, template, top, txn, upgrade, version, wait.\n",

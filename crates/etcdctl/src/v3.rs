@@ -48,7 +48,7 @@ mod top;
 mod txn;
 mod upgrade;
 mod user;
-mod v2_keys;
+pub(crate) mod v2_keys;
 mod version;
 mod wait;
 mod watch;
@@ -173,7 +173,7 @@ pub(crate) static PROGRAM: Program = Program {
         crate::man::COMMAND.in_section(OTHERS),
     ],
     notes: "Environment variables can set these flags, too: ETCDCTL_ENDPOINTS sets --endpoints.\n\
-            The commands that only v2 has work too, and `etcdctl help COMMAND` describes them:\n\
+            Without ETCDCTL_API, the commands of v2 work too; `etcdctl help COMMAND` describes them:\n\
             backup, cluster-health, exec-watch, import, ls, mk, mkdir, rm, rmdir, set, setdir, update,\n\
             updatedir.\n",
 };

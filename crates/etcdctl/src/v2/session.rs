@@ -88,7 +88,7 @@ fn global_flag(arg: &str) -> Option<&'static str> {
 impl Call {
     /// The first argument as bytes.
     pub(crate) fn key(&self) -> Result<&[u8], Stop> {
-        let key = self.arguments.first().ok_or_else(|| argument("key required"))?;
+        let key = self.arguments.first().ok_or_else(|| super::stop::missing("key"))?;
         Ok(key.as_bytes())
     }
 
@@ -191,7 +191,7 @@ impl Call {
             Error::Tls(_) => Stop::plain(error).with_hint(
                 "--ca-file and --cert-file must be PEM files with certificates; --key-file must hold the key of --cert-file",
             ),
-            _ => Stop::plain(error),
+            _ => super::stop::refused(error),
         })
     }
 
@@ -210,7 +210,7 @@ impl Call {
         };
         if !is_insecure {
             urls.retain(|url| {
-                let is_secure = !url.starts_with("http://");
+                let is_secure = gourl::Url::split(url).scheme() != Some("http");
                 if !is_secure {
                     note(&format!("ignoring discovered insecure endpoint {url:?}"));
                 }
@@ -218,16 +218,22 @@ impl Call {
             });
         }
         if urls.is_empty() {
-            let list = self
-                .either("endpoints", "ETCDCTL_ENDPOINTS")
-                .or_else(|| self.either("endpoint", "ETCDCTL_ENDPOINT"))
-                .or_else(|| self.either("peers", "ETCDCTL_PEERS"))
-                .unwrap_or_else(|| DEFAULT_ENDPOINTS.to_owned());
+            // Any flag beats any variable, or `-C` could reach the cluster of ETCDCTL_ENDPOINTS.
+            let names = ["endpoints", "endpoint", "peers"];
+            let given = names.into_iter().filter(|name| self.globals.is_given(name));
+            let list = given
+                .filter_map(|name| self.globals.text(name).map(ToOwned::to_owned))
+                .chain(names.into_iter().filter_map(crate::global_flags::variable))
+                .next()
+                .map_or(DEFAULT_ENDPOINTS.to_owned(), |list| list.to_string_lossy().into_owned());
             let named = list.split(',').filter(|url| !url.trim().is_empty());
             urls = named.map(str::to_owned).collect();
         }
         let endpoints = urls.iter().map(|url| Endpoint::parse(url)).collect::<Result<_, _>>();
-        Ok((endpoints.map_err(Stop::plain)?, domain.filter(|_| !is_insecure)))
+        Ok((
+            endpoints.map_err(|error| super::stop::refused(error.into()))?,
+            domain.filter(|_| !is_insecure),
+        ))
     }
 
     fn total_timeout(&self) -> Duration {

@@ -8,13 +8,13 @@ use std::fmt::Write as _;
 use cli::{Call, Command, Flag, Kind, Stop, escape, human_size};
 use etch_client::browse::FindRequest;
 use etch_client::etcdserverpb::RangeRequest;
+use futures_util::TryStreamExt as _;
 use gojson::{Object, push_list, replace_broken};
 
 use super::range::Range;
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::Show;
-use super::stored::Pages;
-use super::v2_keys::{self, Store, Subject, V2};
+use super::v2_keys::{self, Subject, V2};
 
 /// Maximum number of subtrees that are printed. Smaller ones are only counted, so that a store with
 /// millions of keys in one level does not fill the memory.
@@ -53,23 +53,14 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
 
     let prefix = call.bytes(0);
-    let subject = Subject { key: prefix, is_prefix: true, includes_past: is_past };
+    let subject = Subject { key: prefix, is_prefix: true, includes_past: false };
     session::run(call, async |session: Session| {
-        if is_past {
-            let sizes = of_v3(&session, depth, separator).await?;
-            session.show(&sizes)?;
-            v2_keys::remark_unsupported(&session, subject, "--rev", sizes.total.keys == 0).await;
-            return Ok(());
-        }
-
-        let store = Store::choose(&session, subject).await;
-        let sizes = match store {
-            Store::V2 => of_v2(&session, depth, separator).await?,
-            Store::V3(_) => of_v3(&session, depth, separator).await?,
+        let sizes = if !is_past && subject.is_read_from_v2(&session).await? {
+            of_v2(&session, depth, separator).await?
+        } else {
+            of_v3(&session, depth, separator).await?
         };
-        session.show(&sizes)?;
-        store.remark(sizes.total.keys == 0);
-        Ok(())
+        session.show(&sizes)
     })
 }
 
@@ -82,9 +73,9 @@ async fn of_v3(session: &Session, depth: usize, separator: Vec<u8>) -> Result<Si
         revision: session.call.flags.number("rev").max(0),
         ..RangeRequest::default()
     };
-    let mut pages = Pages::new(session.client.clone(), range);
+    let mut pages = session.client.pages(range);
     let mut usage = Usage::new(prefix.len(), depth, separator);
-    while let Some(page) = pages.next().await.map_err(failed)? {
+    while let Some(page) = pages.try_next().await.map_err(failed)? {
         for pair in &page.kvs {
             usage.add(&pair.key, (pair.key.len() + pair.value.len()) as u64);
         }

@@ -21,9 +21,8 @@ use std::future::Future;
 
 use cli::{Call, Flag, Kind, Stop, escape, note};
 
-use super::session::{self, BAD_ARGUMENTS, Session};
-use super::v2_keys::{self, Store, Subject};
-use crate::choose::Api;
+use super::session::{self, BAD_ARGUMENTS, FAILED, Session};
+use super::v2_keys::Subject;
 
 pub(crate) use apply::COMMAND as APPLY;
 pub(crate) use diff::{COMMAND as DIFF, as_error as as_diff_error};
@@ -64,28 +63,26 @@ where
     F: Future<Output = Result<(), Stop>> + 'a,
 {
     if call.flags.is("v2") || call.flags.is_given("from") {
-        session::run_without_login(call, work)
-    } else {
-        session::run(call, work)
+        return session::run_without_login(call, work);
     }
+
+    // A revision or a time can only mean v3.
+    let is_chosen = ["v2", "rev", "at", "looked-at"].iter().any(|flag| call.flags.is_given(flag));
+    let prefix = prefix(call)?;
+    session::run(call, move |session| async move {
+        let subject = Subject { key: &prefix, is_prefix: true, includes_past: false };
+        if !is_chosen && subject.is_only_in_v2(&session.client).await? {
+            return Err(only_in_v2(&prefix));
+        }
+        work(session).await
+    })
 }
 
-/// Prints a hint if the user has probably meant v2's keys.
-async fn remark_v2_keys(session: &Session, prefix: &[u8], is_v3_empty: bool) {
-    let flags = &session.call.flags;
-    let is_doubtful = is_v3_empty || Api::selected() == Some(Api::V2);
-    if !is_doubtful || flags.is_given("v2") || flags.is_given("from") {
-        return;
-    }
-
-    let subject = Subject { key: prefix, is_prefix: true, includes_past: false };
-    match subject.presence(&session.client).await {
-        // Unlike other commands with `--v2`, these work on Go's etcd too.
-        v2_keys::Presence::OnGo | v2_keys::Presence::Found => {
-            Store::V3(v2_keys::Presence::Found).remark(is_v3_empty);
-        }
-        v2_keys::Presence::Absent | v2_keys::Presence::Unknown => {}
-    }
+fn only_in_v2(prefix: &[u8]) -> Stop {
+    let text =
+        format!("v3 has no keys under {}, but v2 may; set ETCDCTL_API to 2 or 3", escape(prefix));
+    Stop::error(FAILED, text)
+        .with_hint("or add --v2 for the keys of v2, --v2=false for those of v3")
 }
 
 /// Returns `1 key` or `2 keys`.

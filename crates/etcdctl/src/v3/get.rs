@@ -18,7 +18,7 @@ use super::range::{self, Range};
 use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, Session, UNMET, failed};
 use super::show::{self, line};
 use super::stored;
-use super::v2_keys::{self, Store, Subject};
+use super::v2_keys::Subject;
 
 const FLAGS: &[Flag] = &[
     Flag::new(
@@ -73,7 +73,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     if call.flags.is_given("from") && call.flags.is_given("search") {
         return Err(Stop::error(BAD_ARGUMENTS, "--from cannot be combined with --search"));
     }
-    if call.flags.is("v2") && (v3_only_part(call).is_some() || !call.flags.is_given("search")) {
+    if call.flags.is("v2") && (is_only_for_v3(call) || !call.flags.is_given("search")) {
         let text = "--v2 works only with --search, on the current keys under a prefix";
         let stop = Stop::error(BAD_ARGUMENTS, text);
         return Err(stop.with_hint("`ETCDCTL_API=2 etcdctl get KEY` reads a v2 key"));
@@ -105,7 +105,6 @@ fn run(call: &Call) -> Result<(), Stop> {
             if let Source::File(saved) = source {
                 let response = past::read_file(&saved, &request)?;
                 show(&session, &response)?;
-                remark_v3_only(&session, &response).await;
                 return outcome(call, is_found(call, &response));
             }
         }
@@ -120,9 +119,6 @@ fn run(call: &Call) -> Result<(), Stop> {
         };
         let response = response.map_err(failed)?;
         show(&session, &response)?;
-        if at.is_some() {
-            remark_v3_only(&session, &response).await;
-        }
         outcome(call, is_found(call, &response))
     })
 }
@@ -136,37 +132,17 @@ fn outcome(call: &Call, is_found: bool) -> Result<(), Stop> {
     if is_found || !call.flags.is("fail") { Ok(()) } else { Err(Stop::silent(UNMET)) }
 }
 
-/// Returns the part of the command line that v2 keys do not support, if there is one.
-fn v3_only_part(call: &Call) -> Option<&'static str> {
+/// Whether the command line has a part that v2 keys do not support.
+fn is_only_for_v3(call: &Call) -> bool {
     let flags = &call.flags;
-    let parts = [
-        (flags.is_given("from"), "--from"),
-        (flags.is_given("at"), "--at"),
-        (flags.number("rev") > 0, "--rev"),
-        (flags.is("from-key") || call.arguments.len() > 1, "a range"),
-    ];
-    parts.into_iter().find_map(|(is_given, name)| is_given.then_some(name))
-}
-
-/// Says that v2 keys are missing from a response, if they may be.
-async fn remark_v3_only(session: &Session, response: &RangeResponse) {
-    let call = &session.call;
-    let Some(part) = v3_only_part(call) else { return };
-    let is_prefix = call.flags.is("prefix") || call.flags.is_given("search");
-    // Any v2 key may be in a range.
-    let is_range = call.flags.is("from-key") || call.arguments.len() > 1;
-    let key = if is_range { &[] } else { call.bytes(0) };
-    let subject = Subject { key, is_prefix: is_prefix || is_range, includes_past: true };
-    v2_keys::remark_unsupported(session, subject, part, response.count == 0).await;
+    let is_past = flags.is_given("from") || flags.is_given("at") || flags.number("rev") > 0;
+    is_past || flags.is("from-key") || call.arguments.len() > 1
 }
 
 /// Prints the keys whose name or value contains `text`.
 async fn search(session: &Session, text: &[u8], request: RangeRequest) -> Result<(), Stop> {
     let subject = Subject { key: session.call.bytes(0), is_prefix: true, includes_past: false };
-    let store = match v3_only_part(&session.call) {
-        None => Some(Store::choose(session, subject).await),
-        Some(_) => None,
-    };
+    let is_v2 = !is_only_for_v3(&session.call) && subject.is_read_from_v2(session).await?;
 
     let mut kept = Vec::new();
     let mut found = |kvs| {
@@ -179,7 +155,7 @@ async fn search(session: &Session, text: &[u8], request: RangeRequest) -> Result
         kept.extend(kvs);
         Ok(())
     };
-    let response = if store.as_ref().is_some_and(Store::is_v2) {
+    let response = if is_v2 {
         stored::search_v2(&session.client, text, request, &mut found).await?
     } else {
         stored::search(&session.client, text, request, &mut found).await?
@@ -187,10 +163,6 @@ async fn search(session: &Session, text: &[u8], request: RangeRequest) -> Result
 
     let response = RangeResponse { kvs: kept, ..response };
     show(session, &response)?;
-    match store {
-        Some(store) => store.remark(response.count == 0),
-        None => remark_v3_only(session, &response).await,
-    }
     outcome(&session.call, response.count > 0)
 }
 

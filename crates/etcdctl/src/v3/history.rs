@@ -16,7 +16,7 @@ use super::range::PREFIX;
 use super::session::{self, BAD_ARGUMENTS, Session};
 use super::show::{self, Show};
 use super::stored::glimpse;
-use super::v2_keys::{self, Store, Subject};
+use super::v2_keys::{self, Subject};
 
 /// Limit for `--limit`, because all changes are kept until they are printed.
 const LIMIT_MAX: i64 = 100_000;
@@ -76,9 +76,7 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
     let (call, flags) = (&session.call, &session.call.flags);
     let subject =
         Subject { key: call.bytes(0), is_prefix: flags.is("prefix"), includes_past: true };
-    let store =
-        if flags.is_given("from") { None } else { Some(Store::choose(&session, subject).await) };
-    let v2 = store.as_ref().is_some_and(Store::is_v2);
+    let v2 = !flags.is_given("from") && subject.is_read_from_v2(&session).await?;
     let request = ChangesRequest {
         key: if v2 { v2_keys::path(subject.key) } else { subject.key.to_vec() }.into(),
         is_prefix: subject.is_prefix,
@@ -107,11 +105,6 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
 
     session.show(&history)?;
     remarks.iter().for_each(|line| note(line));
-    let is_empty = history.changes.is_empty();
-    match store {
-        Some(store) => store.remark(is_empty),
-        None => v2_keys::remark_unsupported(&session, subject, "--from", is_empty).await,
-    }
 
     if history.losses.is_empty() {
         return Ok(());

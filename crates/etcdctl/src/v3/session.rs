@@ -99,13 +99,19 @@ fn run_boxed<'a>(
             work(session).await
         };
         match done.await {
-            Err(stop) if !stop.has_hint() && stop.code() != UNMET => {
-                let hints = advice::explain(&client, dial_timeout(&call), stop.text()).await;
-                Err(stop.with_hints(hints))
-            }
+            Err(stop) => Err(explained(&client, &call, stop).await),
             done => done,
         }
     })
+}
+
+/// Adds causes and remedies to an error that has none.
+pub(crate) async fn explained(client: &Client, call: &Call, stop: Stop) -> Stop {
+    if stop.has_hint() || stop.code() == UNMET {
+        return stop;
+    }
+    let hints = advice::hints(client, dial_timeout(call), &stop).await;
+    stop.with_hints(hints)
 }
 
 fn dial_timeout(call: &Call) -> Duration {
@@ -144,21 +150,38 @@ fn is_snapshot(call: &Call) -> bool {
     call.path.first().is_some_and(|command| command.name == "snapshot")
 }
 
-/// Creates a client for requests that the user did not ask for, without printing anything. Returns `None` if this would
-/// need a password from the terminal, or if an option is wrong. The command itself reports wrong options later.
-pub(crate) async fn silent_client(call: &Call) -> Option<Client> {
-    let mut call = call.clone();
-    let found = call.read_environment("ETCDCTL_", std::env::vars_os());
-    let flags = &call.globals;
-    let needs_password = !flags.string("user").is_empty()
-        && flags.text("password").is_none()
-        // A pipe can be read only once, and the command needs it.
-        && !Path::new(&flags.string("password-file")).is_file()
-        && !flags.string("user").contains(':');
-    if !found.shadowed.is_empty() || needs_password || flags.text("discovery-srv").is_some() {
-        return None;
+/// Creates a client for the requests that choose the API, and returns it with the call and its
+/// variables. Returns `None` if an option is wrong, which the command itself then reports.
+///
+/// A terminal or a pipe gives the password only once, so it is added to `call`.
+pub(crate) async fn probe(
+    call: &mut Call,
+    needs_user: bool,
+) -> Result<Option<(Client, Call)>, Stop> {
+    let mut full = call.clone();
+    let found = full.read_environment("ETCDCTL_", std::env::vars_os());
+    if !found.shadowed.is_empty() || !found.refused.is_empty() {
+        return Ok(None);
     }
-    Client::new(config(&call).await.ok()?).ok()
+
+    let mut anonymous = full.clone();
+    anonymous.globals.set_text("user", "");
+    let Ok(mut config) = config(&anonymous).await else { return Ok(None) };
+    config.user = if needs_user { user(&full, "", "Password: ")? } else { None };
+
+    let is_typed =
+        full.globals.text("password").is_some() || full.globals.string("user").contains(':');
+    if let Some(User::Password { password, .. }) = &config.user
+        && !is_typed
+        && password_source(&full).is_none()
+    {
+        call.globals.set_text("password", password);
+        full.globals.set_text("password", password);
+    }
+
+    let Ok(client) = client(&full, config) else { return Ok(None) };
+    let client = advice::with_outage_hints(&client, TlsFlags::V3);
+    Ok(Some((client.with_time_limit(full.globals.time("command-timeout")), full)))
 }
 
 impl Session {
@@ -189,16 +212,6 @@ impl Session {
     pub(crate) fn show(&self, response: &dyn Show) -> Result<(), Stop> {
         self.format.show(response)
     }
-
-    /// Adds causes and remedies to the error of a command that queried each member. `failures` has
-    /// the endpoint and error message of each member that failed.
-    pub(crate) async fn explain(&self, stop: Stop, failures: Vec<(String, String)>) -> Stop {
-        let (endpoints, errors): (Vec<String>, Vec<String>) = failures.into_iter().unzip();
-        let Ok(client) = self.client.with_endpoints(endpoints) else { return stop };
-        stop.with_hints(
-            advice::explain(&client, dial_timeout(&self.call), &errors.join("\n")).await,
-        )
-    }
 }
 
 /// Makes the error text and exit code for a failed request. If no member could be reached, the text says why.
@@ -208,7 +221,7 @@ pub(crate) fn failed(error: Error) -> Stop {
 
 /// Like [`failed`], with another exit code.
 pub(crate) fn stop(code: i32, error: Error) -> Stop {
-    let stop = Stop::error(code, &error);
+    let stop = Stop::error(code, &error).caused_by(error.clone());
     match error.connection_failure() {
         Some(failure) if failure != error.to_string() => {
             stop.after(&format!("no member could be reached: {failure}\n"))
@@ -286,7 +299,7 @@ async fn endpoints(call: &Call) -> Result<(Vec<String>, Option<String>), Stop> {
             .await
             .map_err(|error| Stop::error(FAILED, error))?;
         found.retain(|url| {
-            let is_taken = is_insecure || !url.starts_with("http://");
+            let is_taken = is_insecure || gourl::Url::split(url).scheme() != Some("http");
             if !is_taken {
                 note(&format!("ignoring discovered insecure endpoint {url:?}"));
             }

@@ -11,6 +11,7 @@ use etch_client::HttpProxy;
 use templates::{Caller, Settings};
 
 use super::session::{self, BAD_ARGUMENTS};
+use crate::choose::Api;
 
 pub(crate) const COMMAND: Command = Command::new(
     "template",
@@ -41,6 +42,9 @@ fn run(call: &Call) -> Result<(), Stop> {
         return print(&super::version_text());
     }
     let mut settings = Settings::read(&call.flags, Caller::Etcdctl)?;
+    if let Some(api) = Api::selected() {
+        settings.select_api(api == Api::V2);
+    }
     let mut call = session::with_environment(call)?;
     call.share("password");
     if call.globals.is_given("command-timeout") && !call.flags.is_given("backend-timeout") {

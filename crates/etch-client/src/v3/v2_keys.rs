@@ -13,29 +13,16 @@ impl Client {
     /// empty path. Returns `None` if the member cannot tell, as with Go's etcd. The user must be
     /// allowed to read that path in one of the APIs.
     ///
-    /// With `is_missing_in_v3`, the keys count only if v2 is on, v3 has a copy of none, and one of
-    /// their directories is empty in v3.
-    ///
     /// # Errors
     /// Fails if the member refuses the user, or if no member answers in time.
-    pub async fn v2_keys_exist(
-        &self,
-        path: &str,
-        is_missing_in_v3: bool,
-    ) -> Result<Option<bool>, Error> {
+    pub async fn v2_keys_exist(&self, path: &str) -> Result<Option<bool>, Error> {
         let request = SummaryRequest {
             v2: true,
             prefix: format!("{path}/").into(),
             checks_name: true,
-            compares_with_v3: is_missing_in_v3,
             ..SummaryRequest::default()
         };
         match self.call::<SummaryResponse>("/etch.Browse/Summary", Repeat::Freely, request).await {
-            // Only etch 0.5 and older report a revision. They have counted the keys that the user
-            // may read, and have compared none.
-            Ok(summary) if summary.revision != 0 => {
-                Ok((summary.keys > 0 && !is_missing_in_v3).then_some(true))
-            }
             Ok(summary) => Ok(Some(summary.keys > 0)),
             Err(error)
                 if matches!(error.code(), Some(Code::Unimplemented | Code::FailedPrecondition)) =>

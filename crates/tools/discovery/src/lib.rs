@@ -1,5 +1,5 @@
 //! The client's side of service discovery: checks and registers instances, lists them, and follows
-//! changes.
+//! changes. It also has the rule that chooses between v2 and v3.
 //!
 //! Owns:       the lease of a registration, and the keys under it; the processes of checks.
 //! Uses:       `etch-client` for requests, `registry` for the layout of keys; `gonet`, `tls` and
@@ -8,7 +8,7 @@
 //! Invariants: every key that is written has a lease or a TTL, except the marker of a service.
 //! Source:     discovery.md.
 //!
-//! Reading order: `listing`, `changes`, `v2_keys`, `unread_v2` (reading); `entry`, `registrar`
+//! Reading order: `listing`, `changes`, `v2_keys`, `which_api` (reading); `entry`, `registrar`
 //! (writing); `address`, `check`, `health`, `roster` (what to register, and when).
 
 mod address;
@@ -20,8 +20,8 @@ mod listing;
 mod outage;
 mod registrar;
 mod roster;
-mod unread_v2;
 mod v2_keys;
+mod which_api;
 
 pub use address::{OwnAddress, own_address};
 pub use changes::Changes;
@@ -31,4 +31,4 @@ pub use health::{Checks, Thresholds};
 pub use listing::{Change, Follower, Listing, Overview};
 pub use registrar::{LimitError, RefusedError, Registrar, Timing};
 pub use roster::{Candidate, Notice, Roster};
-pub use unread_v2::UnreadV2;
+pub use which_api::{UnreadV2, V2Holds, Verdict, has_changes, is_refusal, v3_has_keys};

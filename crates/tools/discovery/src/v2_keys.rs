@@ -8,7 +8,7 @@ use registry::Layout;
 use tokio::time::{sleep, timeout};
 
 use crate::outage::PAUSE;
-use crate::unread_v2::UnreadV2;
+use crate::which_api::UnreadV2;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The keys are read again after this long without an event, because a v2 watch does not notice a
@@ -74,7 +74,7 @@ impl V2Keys {
             .into());
         }
 
-        let is_empty = UnreadV2::under(v3, &self.path).await == UnreadV2::Empty;
+        let is_empty = UnreadV2::under(v3, &self.path, &error).await.ok() == Some(UnreadV2::Empty);
         Ok(V2Pairs { values: Vec::new(), unread: (!is_empty).then_some(cause) })
     }
 

@@ -73,12 +73,8 @@ pub const FLAGS: &[Flag] = &[
     Flag::new(&["reload-signal"], Kind::Text, "signal that renders all files again").or("SIGHUP"),
     Flag::new(&["kill-signal"], Kind::Text, "signal that stops this process, besides SIGTERM")
         .or("SIGINT"),
-    Flag::new(
-        &["backend"],
-        Kind::Text,
-        "etcd (both stores; v2 wins for a key in both), etcdv2 or etcdv3",
-    )
-    .or("etcd"),
+    Flag::new(&["backend"], Kind::Text, "etcd (the API that has keys), etcdv2 or etcdv3")
+        .or("etcd"),
     Flag::new(&["backend-timeout"], Kind::Time, "request timeout").or("3s"),
     Flag::new(
         &["outage-grace"],

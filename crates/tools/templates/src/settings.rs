@@ -112,6 +112,13 @@ impl Settings {
         self.request_timeout = limit;
     }
 
+    /// Reads the keys from one API, unless `-backend` names one.
+    pub fn select_api(&mut self, is_v2: bool) {
+        if self.backend == Backend::Either {
+            self.backend = if is_v2 { Backend::V2 } else { Backend::V3 };
+        }
+    }
+
     /// Overrides a client's settings with those given to confd.
     pub(crate) async fn connect(&self, config: &mut Config) -> Result<(), String> {
         let it = &self.connection;

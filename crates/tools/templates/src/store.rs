@@ -33,8 +33,6 @@ const CLOSED_MEMORY: Duration = Duration::from_secs(60);
 /// Each watch reports an outage. Reports that are closer together than this are logged as one.
 const SAME_OUTAGE: Duration = Duration::from_secs(5);
 
-/// Maximum number of paths that are reported for being in both stores.
-const OVERLAPS_MAX: usize = 16;
 /// Maximum number of spans in a [`Seen`]. Further ones are not remembered.
 const SEEN_MAX: usize = 20_000;
 
@@ -44,7 +42,7 @@ const TLS_FLAGS: TlsFlags =
 /// The API that has the keys. Services are read from v3 in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Backend {
-    /// Both APIs. If a key exists in both, the v2 value wins.
+    /// The one that [`discovery::Verdict`] chooses.
     Either,
     V2,
     V3,
@@ -181,7 +179,7 @@ impl Budget {
 
 /// The spans for which a store has returned keys since the start.
 #[derive(Default)]
-struct Seen(Mutex<BTreeSet<Subtree>>);
+pub(crate) struct Seen(Mutex<BTreeSet<Subtree>>);
 
 impl Seen {
     fn insert(&self, span: &Subtree) {
@@ -193,6 +191,10 @@ impl Seen {
 
     fn contains(&self, span: &Subtree) -> bool {
         self.0.lock().contains(span)
+    }
+
+    pub(crate) fn has_any_inside(&self, outer: &Subtree) -> bool {
+        self.0.lock().iter().any(|span| outer.has(span.key.as_bytes()))
     }
 }
 
@@ -228,13 +230,8 @@ pub(crate) struct Store {
     pub(crate) backend: Backend,
     pub(crate) v2: V2,
     pub(crate) v3: V3,
-    /// The spans that have had v3 keys while v2 was unreadable, and need no further check of v2.
-    only_in_v3: Seen,
     outage: Mutex<Option<(Instant, ReadError)>>,
-    unread_v2_warning: Once,
     unread_v3_warning: Once,
-    /// The paths that have been reported for being in both stores.
-    overlaps: Mutex<BTreeSet<String>>,
     log: Log,
 }
 
@@ -263,11 +260,8 @@ impl Store {
             backend,
             v2,
             v3: V3::new(v3),
-            only_in_v3: Seen::default(),
             outage: Mutex::default(),
-            unread_v2_warning: Once::new(),
             unread_v3_warning: Once::new(),
-            overlaps: Mutex::default(),
             log: log.clone(),
         })
     }
@@ -286,30 +280,9 @@ impl Store {
         *self.outage.lock() = Some((Instant::now(), outage.clone()));
     }
 
-    fn report_overlap(&self, span: &Subtree) {
-        let path = span.path();
-        let mut reported = self.overlaps.lock();
-        if reported.len() < OVERLAPS_MAX && reported.insert(path.to_owned()) {
-            self.log.warning(format_args!(
-                "{path:?} exists in both v2 and v3, so a key deleted in one is still rendered if the \
-                 other has a copy; use -backend etcdv2 or -backend etcdv3, or delete the unused copy"
-            ));
-        }
-    }
-
-    fn report_unread_v2(&self, cause: &str) {
-        self.unread_v2_warning.call_once(|| {
-            self.log.warning(format_args!(
-                "Cannot read v2, so only v3 keys are used; -backend etcdv3 skips the attempt: {cause}"
-            ));
-        });
-    }
-
     fn report_unread_v3(&self, cause: &str) {
         self.unread_v3_warning.call_once(|| {
-            self.log.warning(format_args!(
-                "Cannot read v3, so only v2 keys are used; -backend etcdv2 skips the attempt: {cause}"
-            ));
+            self.log.warning(format_args!("Cannot read v3, so only v2 keys are used: {cause}"));
         });
     }
 }

@@ -114,13 +114,14 @@ impl Reporter {
         let mut failures = 0;
         loop {
             let mut end = self.follow_v3(&span, span.range()).await;
-            if span.is_tree && end.as_ref().is_err_and(|error| is_denial(error)) {
+            if span.is_tree && end.as_ref().is_err_and(is_denial) {
                 end = self.follow_v3(&span, span.range_below()).await;
             }
             match end {
                 Ok(()) => failures = 0,
                 Err(error) => {
-                    self.refused(Api::V3, &span, &error, is_denial(&error), &mut failures).await
+                    let cause = self.store.v3.seen.has_any_inside(&span).then(|| error.to_string());
+                    self.refused(Api::V3, &span, cause, is_denial(&error), &mut failures).await;
                 }
             }
         }
@@ -128,7 +129,11 @@ impl Reporter {
 
     /// Follows a range until the history changes, or until the cluster refuses the watch.
     /// After a reconnect it replays the missed events, because [`Grace`] needs the puts among them.
-    async fn follow_v3(&self, span: &Subtree, (key, end): (String, String)) -> Result<(), String> {
+    async fn follow_v3(
+        &self,
+        span: &Subtree,
+        (key, end): (String, String),
+    ) -> Result<(), etch_client::Error> {
         let watch = || {
             self.store.v3.client.watch(WatchCreateRequest {
                 key: key.clone().into(),
@@ -139,13 +144,13 @@ impl Reporter {
         };
         let mut watcher = watch();
         loop {
-            let response = watcher.next().await.map_err(|error| error.to_string())?;
+            let response = watcher.next().await?;
             if response.is_history_changed() {
                 self.grace.iter().for_each(|grace| grace.handle(Input::Restored));
                 return Ok(());
             }
             if response.canceled && response.compact_revision == 0 {
-                return Err(response.cancel_reason);
+                return Err(etch_client::Status::unknown(response.cancel_reason).into());
             }
             if response.canceled {
                 watcher = watch().after(response.compact_revision - 1);
@@ -174,9 +179,10 @@ impl Reporter {
                     let _ = timeout(SILENCE_MAX, self.store.v2.wait_until_used()).await;
                 }
                 error => {
-                    let is_denial = V2::is_denial(&error);
-                    self.refused(Api::V2, &span, &V2::cause(&error), is_denial, &mut failures)
-                        .await;
+                    let is_needed =
+                        !V2::is_closed(&error) && self.store.v2.seen.has_any_inside(&span);
+                    let cause = is_needed.then(|| V2::cause(&error));
+                    self.refused(Api::V2, &span, cause, V2::is_denial(&error), &mut failures).await;
                 }
             }
         }
@@ -213,11 +219,12 @@ impl Reporter {
     }
 
     /// Pauses after a refusal. The keys are read after each pause, so files stay roughly current.
+    /// `cause` is given if a file has keys from this store and span; other refusals harm nobody.
     async fn refused(
         &self,
         api: Api,
         span: &Subtree,
-        error: &str,
+        cause: Option<String>,
         is_denial: bool,
         failures: &mut u32,
     ) {
@@ -226,8 +233,8 @@ impl Reporter {
         }
         // Wait for the second failure: by then, narrower watches have replaced this one if
         // possible.
-        if *failures == 1 {
-            self.log.error(format_args!("Cannot watch {:?}: {error}", span.key));
+        if let (1, Some(cause)) = (*failures, cause) {
+            self.log.error(format_args!("Cannot watch {:?}: {cause}", span.key));
         }
         sleep(retry_backoff(failures)).await;
         self.report(News::Changed(vec![span.key.clone()])).await;

@@ -44,7 +44,6 @@ fn run(call: &Call) -> Result<(), Stop> {
             None
         } else {
             let compared = v3::compare(&session, &wanted, 0, extras, &mut preview).await?;
-            super::remark_v2_keys(&session, &wanted.prefix, compared.is_store_empty).await;
             Some(compared.revision)
         };
 

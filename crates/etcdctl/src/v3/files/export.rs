@@ -4,7 +4,7 @@
 //!             shorter one.
 
 use archive::Target;
-use cli::{Call, Clock, Command, Flag, Kind, Stop, escape, hint, note, print};
+use cli::{Call, Clock, Command, Flag, Kind, Stop, escape, note, print};
 use keyfile::{Export, Format};
 use offline::archive::{HISTORY, IDENTITY};
 
@@ -126,10 +126,13 @@ async fn add_v3(
         page.iter().try_for_each(|stored| file.add(stored))?;
     }
 
-    match source {
-        Source::Cluster(_) => super::remark_v2_keys(session, prefix, listing.total == 0).await,
-        Source::File(_) if listing.total == 0 => hint("v2 keys were not looked at; add --v2"),
-        Source::File(_) => {}
+    // The cluster was checked before the read.
+    if let (Source::File(saved), 0) = (source, listing.total)
+        && !session.call.flags.is_given("v2")
+        && let Ok(directory) = v2::directory(prefix)
+        && v2::exported(&v2::read_file(saved, &directory)?).next().is_some()
+    {
+        return Err(super::only_in_v2(prefix));
     }
     Ok(listing.revision)
 }
@@ -142,11 +145,7 @@ async fn add_v2(
 ) -> Result<(), Stop> {
     let nodes = match source {
         Source::File(saved) => v2::read_file(saved, prefix)?,
-        Source::Cluster(_) => {
-            let nodes = v2::Tree::new(session)?.read(prefix, &[]).await?;
-            hint("v2 does not list names that begin with _; an export --from a snapshot has them");
-            nodes
-        }
+        Source::Cluster(_) => v2::read_whole(session, prefix).await?,
     };
     v2::exported(&nodes).try_for_each(|stored| file.add(stored))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::{Call, Clock, Command, Flag, Stop, escape, print};
-use discovery::{Change, Follower, Listing, Overview, UnreadV2};
+use discovery::{Change, Follower, Listing, Overview};
 use registry::{Instance, Layout, State};
 use serde::Serialize;
 
@@ -147,7 +147,7 @@ async fn note_records_in_v2(session: &Session, layout: &Layout, service: &str) {
     }
 
     let key = layout.key_of(service);
-    if UnreadV2::under(&session.client, &key).await == UnreadV2::Keys {
+    if matches!(session.client.v2_keys_exist(&key).await, Ok(Some(true))) {
         cli::note(&format!("Warning: the v2 keys under {key} were not looked at"));
         cli::hint("DNS and `service` read these records from v3; `etcdutl v2-to-v3` copies them");
     }

@@ -8,10 +8,11 @@ mod gaps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use etch_client::v2::{Error as V2Error, Node};
 use futures_util::{StreamExt as _, stream};
 
-use super::v3::{Pairs, is_denial};
+use super::v3::{Pairs, Refusal};
 use super::{Budget, Expiry, Found, Needs, ReadError, Store};
 use crate::span::{Subtree, outermost};
 
@@ -27,7 +28,10 @@ pub(crate) struct Reading<'a> {
     /// The indexes at which v2 has responded.
     v2_indexes: BTreeSet<u64>,
     v2_digest: u64,
+    /// The keys that v2 has returned, and whether v3 has the same value.
+    v2_keys: BTreeMap<Bytes, bool>,
     v3: BTreeMap<Subtree, InV3>,
+    has_v3_keys: bool,
 }
 
 /// The response of v2 for a span.
@@ -42,13 +46,13 @@ enum InV2 {
 #[derive(Clone)]
 enum InV3 {
     Read,
-    Refused(String),
+    Refused(Refusal),
 }
 
 /// The spans to read from v3.
 struct V3Spans {
     required: BTreeSet<Subtree>,
-    /// Those that v2 has. A user of v2 may have no access to v3, as behind a v2 proxy.
+    /// Those that v2 has. Its endpoint may not serve v3, like a v2 proxy.
     optional: BTreeSet<Subtree>,
 }
 
@@ -61,7 +65,9 @@ impl<'a> Reading<'a> {
             v2: BTreeMap::new(),
             v2_indexes: BTreeSet::new(),
             v2_digest: 0,
+            v2_keys: BTreeMap::new(),
             v3: BTreeMap::new(),
+            has_v3_keys: false,
         }
     }
 
@@ -91,7 +97,7 @@ impl<'a> Reading<'a> {
     }
 
     async fn extend_both(&mut self, needs: &Needs) -> Result<(), ReadError> {
-        // v2 comes first, because its values win.
+        // v2 comes first, because it decides which spans v3 must serve.
         self.extend_v2(needs).await?;
 
         let V3Spans { required, optional } = self.v3_spans(needs);
@@ -139,7 +145,12 @@ impl<'a> Reading<'a> {
 
     fn add_v2(&mut self, leaf: Node) {
         let expiry = leaf.expiration.map(|_| Expiry::Ttl(leaf.modified_index));
-        let hash = self.found.add(leaf.key.into(), leaf.value.into(), leaf.modified_index, expiry);
+        let (key, value) = (Bytes::from(leaf.key), Bytes::from(leaf.value));
+        // An earlier round may have read the key from v3.
+        let is_in_v3 = self.found.values.get(&key) == Some(&value);
+        self.v2_keys.entry(key.clone()).or_insert(is_in_v3);
+
+        let hash = self.found.add(key, value, leaf.modified_index, expiry);
         self.v2_digest = self.v2_digest.wrapping_add(hash);
     }
 
@@ -168,14 +179,14 @@ impl<'a> Reading<'a> {
         while self.found.revision == 0
             && let Some(span) = spans.next()
         {
-            let response = v3.read(&span, 0, &self.budget).await;
+            let response = v3.read(&span, 0, &self.budget).await?;
             // A rejected login concerns all spans, and each attempt would cost a password check.
-            if let Err(ReadError::Refused(message)) = &response
-                && !is_denial(message)
+            if let Err(refusal) = &response
+                && !refusal.is_denial
             {
-                self.v3.extend(spans.by_ref().map(|it| (it, InV3::Refused(message.clone()))));
+                self.v3.extend(spans.by_ref().map(|it| (it, InV3::Refused(refusal.clone()))));
             }
-            self.add_v3(span, response)?;
+            self.add_v3(span, response);
         }
 
         let (revision, budget) = (self.found.revision, self.budget.clone());
@@ -186,7 +197,7 @@ impl<'a> Reading<'a> {
         });
         let mut responses = reads.buffered(V3_REQUESTS_MAX);
         while let Some((span, response)) = responses.next().await {
-            self.add_v3(span, response)?;
+            self.add_v3(span, response?);
         }
         Ok(())
     }
@@ -212,11 +223,6 @@ impl<'a> Reading<'a> {
                 return Ok(());
             }
         }
-
-        let is_rejected = |it: &InV3| matches!(it, InV3::Refused(message) if !is_denial(message));
-        if self.v3.get(&first).is_some_and(is_rejected) {
-            v3.close();
-        }
         result
     }
 
@@ -225,34 +231,24 @@ impl<'a> Reading<'a> {
         matches!(result, Err(ReadError::Outage(_))) && self.found.revision == 0
     }
 
-    fn add_v3(
-        &mut self,
-        span: Subtree,
-        response: Result<Pairs, ReadError>,
-    ) -> Result<(), ReadError> {
+    fn add_v3(&mut self, span: Subtree, response: Result<Pairs, Refusal>) {
         let Pairs { revision, pairs } = match response {
             Ok(pairs) => pairs,
-            Err(ReadError::Refused(message)) => {
-                self.v3.insert(span, InV3::Refused(message));
-                return Ok(());
+            Err(refusal) => {
+                self.v3.insert(span, InV3::Refused(refusal));
+                return;
             }
-            Err(error) => return Err(error),
         };
 
-        // Keys with a lease cannot be stale copies of v2 keys: registrars write them to both stores
-        // on purpose. Nor can etch's own.
-        let has_lasting_keys =
-            pairs.iter().any(|it| it.lease == 0 && !it.key.starts_with(b"/etch/"));
-        if has_lasting_keys && matches!(self.v2.get(&span), Some(InV2::Present)) {
-            self.store.report_overlap(&span);
-        }
-
         self.found.revision = revision;
+        self.has_v3_keys |= !pairs.is_empty();
         for pair in pairs {
+            if let Some(is_same) = self.v2_keys.get_mut(&pair.key) {
+                *is_same = self.found.values.get(&pair.key) == Some(&pair.value);
+            }
             let expiry = Expiry::of_lease(pair.lease);
             self.found.add(pair.key, pair.value, pair.mod_revision.unsigned_abs(), expiry);
         }
         self.v3.insert(span, InV3::Read);
-        Ok(())
     }
 }

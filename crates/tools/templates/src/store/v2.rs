@@ -25,10 +25,9 @@ pub(crate) struct V2 {
     endpoints: String,
     /// The newest index that a watch has seen; 0 without watches.
     index: AtomicU64,
-    /// Whether v2 has ever returned a key. Once it has, a missing v2 API is an error; otherwise a
-    /// proxy's error page would empty the files.
+    /// Whether v2 has ever returned a key.
     is_used: watch::Sender<bool>,
-    pub(super) seen: Seen,
+    pub(crate) seen: Seen,
     /// When v2 last turned out not to be served to this client, and the error.
     closure: Mutex<Option<(Instant, Error)>>,
 }
@@ -142,10 +141,13 @@ impl V2 {
         let _ = self.is_used.subscribe().wait_for(|is_used| *is_used).await;
     }
 
-    /// Whether v2 has any key.
+    /// Whether v2 shows this user any key.
     pub(super) async fn has_keys(&self) -> Result<bool, ReadError> {
-        let root = self.get("/", Get::default()).await.map_err(|error| self.failure(&error))?;
-        Ok(root.node.is_ok_and(|root| !is_empty(&root)))
+        match self.get("/", Get::default()).await {
+            Ok(root) => Ok(root.node.is_ok_and(|root| !is_empty(&root))),
+            Err(error) if Self::is_denial(&error) => Ok(false),
+            Err(error) => Err(self.failure(&error)),
+        }
     }
 
     /// Gets the current index with a quorum read. The user must be allowed to read `span`.

@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::mvccpb::KeyValue;
-use etch_client::{Client, Error};
+use etch_client::{Client, Error, ErrorKind};
+use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 
 use super::{Budget, CLOSED_MEMORY, ReadError, Seen, outage};
@@ -17,7 +18,7 @@ const PAGE_KEYS: i64 = 2_000;
 /// The v3 API of the cluster.
 pub(crate) struct V3 {
     pub(crate) client: Client,
-    pub(super) seen: Seen,
+    pub(crate) seen: Seen,
     /// Whether v3 has ever returned a key. Once it has, a failed read is an error.
     is_used: AtomicBool,
     closed_at: Mutex<Option<Instant>>,
@@ -29,6 +30,14 @@ pub(super) struct Pairs {
     pub(super) pairs: Vec<KeyValue>,
 }
 
+/// Why v3 has not served a span.
+#[derive(Clone)]
+pub(super) struct Refusal {
+    pub(super) message: String,
+    /// Whether the refusal concerns only these keys, unlike a rejected login.
+    pub(super) is_denial: bool,
+}
+
 impl V3 {
     pub(super) fn new(client: Client) -> Self {
         Self { client, seen: Seen::default(), is_used: false.into(), closed_at: Mutex::default() }
@@ -38,7 +47,7 @@ impl V3 {
         self.is_used.load(Relaxed)
     }
 
-    /// Notes that the endpoints serve no v3, at least not to this client.
+    /// Notes that the endpoints serve no v3.
     pub(super) fn close(&self) {
         *self.closed_at.lock() = Some(Instant::now());
     }
@@ -53,60 +62,56 @@ impl V3 {
         span: &Subtree,
         revision: i64,
         budget: &Budget,
-    ) -> Result<Pairs, ReadError> {
-        let request = |(key, end): (String, String)| RangeRequest {
-            key: key.into(),
-            range_end: end.into(),
-            limit: PAGE_KEYS,
-            ..RangeRequest::default()
+    ) -> Result<Result<Pairs, Refusal>, ReadError> {
+        let open = |(key, end): (String, String)| {
+            let (key, range_end) = (key.into(), end.into());
+            let request = RangeRequest { key, range_end, ..RangeRequest::default() };
+            self.client.pages(RangeRequest { limit: PAGE_KEYS, revision, ..request })
         };
-        let mut next = request(span.range());
+        let mut pages = open(span.range());
         let mut below = span.is_tree.then(|| span.range_below());
         let mut found = Pairs { revision, pairs: Vec::new() };
 
-        loop {
-            let page = self.client.range(RangeRequest { revision: found.revision, ..next.clone() });
-            let page = match (page.await, below.take()) {
+        while let Some(page) = pages.next().await {
+            let page = match (page, below.take()) {
                 (Ok(page), _) => page,
-                (Err(error), Some(below)) if is_denial(&error.to_string()) => {
-                    next = request(below);
+                (Err(error), Some(below)) if is_denial(&error) => {
+                    pages = open(below);
                     continue;
                 }
-                (Err(error), _) if error.is_too_large() && next.limit > 1 => {
-                    next.limit /= 2;
-                    continue;
+                (Err(error), _) => {
+                    let is_denial = is_denial(&error);
+                    return match self.failure(span, &error) {
+                        ReadError::Refused(message) => Ok(Err(Refusal { message, is_denial })),
+                        other => Err(other),
+                    };
                 }
-                (Err(error), _) => return Err(self.failure(span, &error)),
             };
             if found.revision == 0 {
                 found.revision = page.header.map_or(0, |header| header.revision);
             }
 
-            let last = page.kvs.last().filter(|_| page.more).map(|pair| pair.key.clone());
             for pair in page.kvs.into_iter().filter(|pair| span.has(&pair.key)) {
                 budget.spend(pair.key.len() + pair.value.len())?;
                 found.pairs.push(pair);
             }
-            let Some(last) = last else { break };
-            next.key = [&last[..], b"\0"].concat().into();
         }
 
         if !found.pairs.is_empty() {
             self.is_used.store(true, Relaxed);
             self.seen.insert(span);
         }
-        Ok(found)
+        Ok(Ok(found))
     }
 
-    fn failure(&self, span: &Subtree, error: &Error) -> ReadError {
+    pub(super) fn failure(&self, span: &Subtree, error: &Error) -> ReadError {
         // After a restore, the revision is in the future.
-        let is_future = error.is_text("etcdserver: mvcc: required revision is a future revision");
-        if error.is_compacted() || is_future {
+        if matches!(error.kind(), ErrorKind::Compacted | ErrorKind::FutureRevision) {
             return ReadError::Compacted;
         }
 
         // The timeout can fire in the member or in the client; both get the same message.
-        if error.is_passing() || error.to_string() == "context deadline exceeded" {
+        if error.is_passing() || error.kind() == ErrorKind::Timeout {
             let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
             return outage(&self.client.endpoints().join(", "), &cause);
         }
@@ -114,7 +119,7 @@ impl V3 {
     }
 }
 
-/// Whether v3 has refused a request with this text because the user may not read the keys.
-pub(crate) fn is_denial(text: &str) -> bool {
-    text.contains("etcdserver: permission denied")
+/// Whether v3 has refused a request because the user may not read the keys.
+pub(crate) fn is_denial(error: &Error) -> bool {
+    error.kind() == ErrorKind::PermissionDenied
 }

@@ -1,12 +1,11 @@
-//! Tells whether a name is used in v2, even to a v3 user whom v2 refuses, or while v2 is off.
+//! Tells whether a name is used in v2, even to a v3 user whom v2 refuses.
 //!
-//! Templates and lists of instances merge both stores. Without this, they could not tell a path
-//! that is empty from one whose keys are withheld.
+//! Without this, the tools could not tell a path that is empty from one whose keys are withheld.
 //!
 //! Invariants: reveals only whether a whole name is used, and only for names that the user may read
 //!             in one of the stores. Parts of names get no answer, so names cannot be spelled out.
 
-use browse::{Entry, PageSize, Span, View};
+use browse::{Span, View};
 use proto::etch as pb;
 use types::EtcdError;
 use types::error::GrpcCode;
@@ -17,22 +16,13 @@ use super::rights::Rights;
 use crate::call::{Call, V2Access};
 use crate::error::{Error, Result};
 
-/// Maximum number of v2 keys that are looked up in v3.
-const COMPARED_KEYS_MAX: usize = 10_000;
-
 /// Responds to a request for a summary that has `checks_name` set.
 pub(super) async fn check(
     call: &mut Call,
     request: pb::SummaryRequest,
 ) -> Result<pb::SummaryResponse> {
     catch_up(call).await?;
-    let is_off = call.caller.v2 == V2Access::Off;
-    let is_used = match (is_used(call, &request.prefix).await?, request.compares_with_v3) {
-        (false, _) => false,
-        (true, true) => !is_off && compare(call, &request.prefix).await? == InV3::EmptyDirectory,
-        // Whoever has copied the keys and switched v2 off has given up the originals.
-        (true, false) => !is_off || compare(call, b"/").await? != InV3::Copy,
-    };
+    let is_used = call.caller.v2 != V2Access::Off && is_used(call, &request.prefix).await?;
     Ok(pb::SummaryResponse { keys: is_used.into(), ..pb::SummaryResponse::default() })
 }
 
@@ -77,49 +67,6 @@ async fn authorize(call: &mut Call, name: &[u8]) -> Result<()> {
         return Err(EtcdError::PermissionDenied.into());
     }
     Ok(())
-}
-
-/// What a user finds in v3 of the v2 keys under a folder.
-#[derive(PartialEq, Eq)]
-enum InV3 {
-    /// A copy of at least one. The others were then deleted on purpose.
-    Copy,
-    /// No copy, and nothing at all for one of their directories.
-    EmptyDirectory,
-    /// No copy, but other keys in each of their directories.
-    OtherKeys,
-}
-
-async fn compare(call: &mut Call, folder: &[u8]) -> Result<InV3> {
-    let readable = Rights::of(call, false).await?.readable;
-    let handle = call.handle().clone();
-    let span = Span::below(folder);
-
-    let read = move || {
-        let v2 = Locked { handle: handle.clone(), is_v2: true, shows_hidden: false };
-        let v2 = View { source: &v2, readable: &[Span::below(b"")] };
-        let v3 = Locked { handle, is_v2: false, shows_hidden: false };
-        let v3 = View { source: &v3, readable: &readable };
-
-        let size = PageSize { entries: COMPARED_KEYS_MAX, with_values: false };
-        let mut has_empty_directory = false;
-        for entry in &v2.find(&span, None, size, &|| true).entries {
-            let Entry::Row { row, .. } = entry else { continue };
-            let row = row.fields();
-            if row.is_directory {
-                continue;
-            }
-            if has_keys(&v3, &only(row.key)) {
-                return InV3::Copy;
-            }
-
-            let last_slash = row.key.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
-            let directory = Span::below(&row.key[..=last_slash]);
-            has_empty_directory = has_empty_directory || !has_keys(&v3, &directory);
-        }
-        if has_empty_directory { InV3::EmptyDirectory } else { InV3::OtherKeys }
-    };
-    Ok(call.api.browsing.scans.run(read).await?)
 }
 
 fn only(key: &[u8]) -> Span {

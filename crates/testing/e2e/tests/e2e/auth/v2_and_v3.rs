@@ -211,7 +211,7 @@ fn setting_a_root_password_warns_if_v2_is_unprotected() {
 #[test]
 fn guests_keep_the_read_access_that_root_has_left_them() {
     let mut site = Operator::start("auth-reading-guests", 1, &[("bcrypt-cost", "4")]);
-    site.ok("etcdctl set /k v; v2 user add root:pw; v2 auth enable");
+    site.ok("v2 set /k v; v2 user add root:pw; v2 auth enable");
     site.ok("etcdctl user add root:pw; etcdctl auth enable");
     let server = site.cluster.member(0).client();
     let requests = ["GET /v2/keys/k", "PUT /v2/keys/k", "GET /v2/auth/users", "POST /v2/members"];
@@ -238,7 +238,7 @@ fn enabling_v3_auth_warns_while_anybody_can_write_v2_keys() {
     let mut site = Operator::start("auth-closed-v2", 3, &[("bcrypt-cost", "4")]);
     site.ok("etcdctl user add root:pw");
     assert_eq!(site.run("etcdctl auth enable").stderr, "");
-    site.fails("etcdctl set /k v", &["v3 auth is on"]);
+    site.fails("v2 set /k v", &["v3 auth is on"]);
 }
 
 #[cfg(feature = "real")]
@@ -255,7 +255,7 @@ fn warns_of_v2(server: Program) {
     assert_eq!((enabled.code, enabled.stdout.as_str()), (0, "Authentication Enabled\n"));
     assert!(enabled.stderr.starts_with("warning: anybody can still write v2 keys"), "{enabled}");
     assert!(!enabled.stderr.contains("v3 keys"), "{enabled}");
-    site.ok("etcdctl set /k v");
+    site.ok("v2 set /k v");
 
     // The last command that is advised gives further advice.
     let mut further = String::new();
@@ -265,7 +265,7 @@ fn warns_of_v2(server: Program) {
     for command in advised(&further) {
         site.ok(&format!("echo pw | {command}"));
     }
-    site.fails("etcdctl set /k v", &["credentials"]);
+    site.fails("v2 set /k v", &["credentials"]);
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn enabling_v2_auth_warns_of_v3_and_of_guests() {
         site.ok(&format!(r"printf 'pw\npw\n' | {command}"));
     }
     site.fails("etcdctl put /k v", &["user name is empty"]);
-    site.fails("etcdctl set /k v", &["credentials"]);
+    site.fails("v2 set /k v", &["credentials"]);
     site.ok("v2 -u root:pw auth disable");
     assert_eq!(site.run("v2 -u root:pw auth enable").stderr, "");
 }

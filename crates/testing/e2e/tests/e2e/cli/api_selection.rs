@@ -2,51 +2,223 @@
 //!
 //! Source:     decision 0042.
 
+use std::time::Duration;
+
 use e2e::{Cluster, Exit, Operator, Program, Shell};
 
-/// If `etcdctl` itself has chosen the v2 API, its standard error begins with this text.
-const CHOICE: &str = "using the v2 API";
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-#[test]
-fn etcdctl_chooses_the_api_whose_store_has_the_key() {
-    let cluster = Cluster::start("etcdctl-choice", Program::Ours, 1);
+/// The commands that can work on either API. `$D` is a directory, and `$D/k` the key in question.
+const COMMANDS: [&str; 6] = [
+    "get $D/k",
+    "template -once -dry -template t:out",
+    "export $D",
+    "du $D/",
+    "member list",
+    "user list",
+];
+
+/// What v2 and v3 hold, and the outcomes without the variable for each [`Auth`]. These have one letter
+/// for each of [`COMMANDS`]: the API whose answer is given, or `F` for a failure that asks to choose.
+#[rustfmt::skip]
+const GRID: &[(&str, &str, [&str; 4])] = &[
+    //                         Off       V2AsRoot  V2AsGuest V3AsUser
+    ("",         "",         ["333333", "333332", "333332", "333333"]),
+    ("$D/k old", "",         ["22F222", "22F232", "2FF232", "FFFF33"]),
+    ("/other 1", "",         ["233322", "233332", "2FF232", "333333"]),
+    ("",         "$D/k new", ["333333", "333333", "333333", "333333"]),
+    ("/other 1", "$D/k new", ["333333", "333333", "333333", "333333"]),
+    ("$D/k new", "$D/k new", ["333333", "333333", "333333", "FF3333"]),
+    ("$D/k old", "$D/k new", ["FF3333", "FF3333", "333333", "FF3333"]),
+    ("$D/k old", "/other 1", ["FFFF33", "FFFF33", "FFFF33", "FFFF33"]),
+];
+
+/// Which auth is on, and who runs the commands. v2's guests may do nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Auth {
+    Off,
+    V2AsRoot,
+    V2AsGuest,
+    V3AsUser,
+}
+
+const ENABLE_V2_AUTH: &str = "export ETCDCTL_API=2; etcdctl user add root:pw; etcdctl auth enable
+    etcdctl -u root:pw role revoke guest --path '/*' --readwrite";
+const ENABLE_V3_AUTH: &str =
+    "export ETCDCTL_API=3; etcdctl user add root:pw; etcdctl user add app:pw
+    etcdctl role add app; etcdctl role grant-permission app --prefix readwrite /app/
+    etcdctl user grant-role app app; etcdctl auth enable";
+
+fn start(program: Program, options: &[(&str, &str)]) -> (Cluster, Shell) {
+    let cluster = Cluster::with_options("api-choice", &[program], options);
     let home = cluster.directory().join("home");
     let shell = Shell::new(home, Program::OurEtcdctl, &cluster.endpoints().join(","));
-    // Runs a command and checks its standard output, its exit code, and whether `etcdctl` says that
-    // it has chosen the v2 API. If `stdout` ends with `*`, the output only has to contain the text
-    // before the `*`.
-    let check = |line: &str, stdout: &str, code: i32, is_chosen: bool| {
-        let found = shell.run(line);
-        let is_right = found.stdout == stdout
-            || stdout.ends_with('*') && { found.stdout.contains(stdout.trim_end_matches('*')) };
-        assert!(is_right && found.exit == Exit::Code(code), "{line}: {found:?}");
-        assert_eq!(found.stderr.starts_with(CHOICE), is_chosen, "{line}: {found:?}");
+    (cluster, shell)
+}
+
+fn start_ours() -> (Cluster, Shell) {
+    start(Program::Ours, &[("bcrypt-cost", "4")])
+}
+
+fn check_grid((_cluster, shell): (Cluster, Shell), auth: Auth) {
+    let (enable, login) = match auth {
+        Auth::Off => ("true", ""),
+        Auth::V2AsRoot => (ENABLE_V2_AUTH, "ETCDCTL_USERNAME=root:pw ETCDCTL_USER=root:pw"),
+        Auth::V2AsGuest => (ENABLE_V2_AUTH, ""),
+        Auth::V3AsUser => (ENABLE_V3_AUTH, "ETCDCTL_USERNAME=app:pw ETCDCTL_USER=app:pw"),
     };
-    // While neither API has keys, `etcdctl` uses v3.
-    check("etcdctl member list", ", started, m0, *", 0, false);
-    check("etcdctl get /fruit/apple", "", 0, false);
-    // From here on, only the v2 API has keys.
-    check("etcdctl set /fruit/apple red", "red\n", 0, false);
-    check("etcdctl get /fruit/apple", "red\n", 0, true);
-    check("etcdctl get fruit/apple", "red\n", 0, true);
-    check("etcdctl member list", ": name=m0 peerURLs=*", 0, true);
-    check("etcdctl get /none", "", 4, true);
-    check("etcdctl get /fruit/apple --print-value-only", "", 0, false);
-    // From here on, both APIs have keys. `etcdctl` uses v2 only for keys that v3 does not have.
-    check("etcdctl put /fruit/pear green", "OK\n", 0, false);
-    check("etcdctl get /fruit/pear", "/fruit/pear\ngreen\n", 0, false);
-    check("etcdctl get /fruit/apple", "red\n", 0, true);
-    check("etcdctl get /none", "", 0, false);
-    check("etcdctl member list", ", started, m0, *", 0, false);
-    check("etcdctl put /fruit/apple yellow", "OK\n", 0, false);
-    check("etcdctl get /fruit/apple", "/fruit/apple\nyellow\n", 0, false);
-    // If `ETCDCTL_API` is set, it decides.
-    check("ETCDCTL_API=2 etcdctl get /fruit/apple", "red\n", 0, false);
-    check("ETCDCTL_API=3 etcdctl set /fruit/apple", "", 1, false);
+    shell.ok(enable);
+
+    let mut failures = Vec::new();
+    for (row, (in_v2, in_v3, outcomes)) in GRID.iter().enumerate() {
+        shell.ok(&format!(
+            r#"D=/app/{row}; root() {{ etcdctl --user root:pw "$@"; }}
+            root rm -r /app; root rm /other; root del --prefix /; set -e
+            [ -z "{in_v2}" ] || root set {in_v2}; [ -z "{in_v3}" ] || root put {in_v3}
+            echo "{{{{keyOrDefault \"$D/k\" \"none\"}}}}" > t"#
+        ));
+
+        for (command, outcome) in COMMANDS.iter().zip(outcomes[auth as usize].chars()) {
+            let run = |api| {
+                shell.run(&format!("D=/app/{row}; {login} ETCDCTL_API={api} etcdctl {command}"))
+            };
+            let found = run("");
+            let is_right = if outcome == 'F' {
+                let names_remedy = ["ETCDCTL_API", "-backend"].map(|it| found.stderr.contains(it));
+                found.exit == Exit::Code(1) && found.stdout.is_empty() && names_remedy != [false; 2]
+            } else {
+                let chosen = run(if outcome == '2' { "2" } else { "3" });
+                (&found.stdout, found.exit) == (&chosen.stdout, chosen.exit)
+            };
+            if !is_right {
+                failures.push(format!("row {row}, `{command}` is not {outcome}: {found:?}"));
+            }
+        }
+
+        // With the variable, each command that shows the value shows that of the selected API.
+        let may_read_v2 = matches!(auth, Auth::Off | Auth::V2AsRoot);
+        for (api, held) in [("2", if may_read_v2 { in_v2 } else { "" }), ("3", in_v3)] {
+            for command in &COMMANDS[..3] {
+                let line = format!("D=/app/{row}; {login} ETCDCTL_API={api} etcdctl {command}");
+                let stdout = shell.run(&line).stdout;
+                let value = ["old", "new"].into_iter().find(|value| stdout.contains(value));
+                if value != held.strip_prefix("$D/k ") {
+                    failures.push(format!("row {row}, `{line}` prints {stdout:?}"));
+                }
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{auth:?}:\n{}", failures.join("\n"));
 }
 
 #[test]
-fn a_shell_that_is_set_up_for_v2_runs_the_commands_of_v3() {
+fn the_variable_or_else_the_data_decides() {
+    std::thread::scope(|scope| {
+        for auth in [Auth::Off, Auth::V2AsRoot, Auth::V2AsGuest, Auth::V3AsUser] {
+            scope.spawn(move || check_grid(start_ours(), auth));
+        }
+        #[cfg(feature = "real")]
+        check_grid(start(Program::GoEtcd34, &[("enable-v2", "true")]), Auth::Off);
+    });
+}
+
+#[test]
+fn root_reads_a_key_that_is_closed_to_guests_and_disables_v2_auth() {
+    let (_cluster, shell) = start_ours();
+    shell.ok(&format!("etcdctl set /k v; {ENABLE_V2_AUTH}"));
+    assert_eq!(shell.ok("etcdctl get /k --user root:pw"), "v\n");
+    assert_eq!(shell.ok("echo pw | etcdctl --user root --password-file /dev/stdin get /k"), "v\n");
+    assert_ne!(shell.run("etcdctl auth disable").exit, Exit::Code(0));
+
+    let unclear = shell.run("etcdctl put /new 1; etcdctl --user root:pw auth disable");
+    assert!(unclear.exit == Exit::Code(1) && unclear.stderr.contains("ETCDCTL_API"), "{unclear:?}");
+
+    shell.ok("etcdctl del /new; etcdctl --user root:pw auth disable");
+    assert_eq!(shell.ok("ETCDCTL_API=2 etcdctl get /k"), "v\n");
+}
+
+#[test]
+fn leftovers_of_a_migration_are_never_shown_and_stop_mattering_when_v2_is_off() {
+    let mut site = Operator::start("migrated", 1, &[]);
+    site.ok(r#"unset ETCDCTL_API; echo '{{range ls "/app"}}{{.Value}}{{end}}' > t"#);
+    site.ok("etcdctl set /app/a old; etcdctl set /app/b old; etcdutl v2-to-v3 --endpoints $M0");
+    let template = "etcdctl template -once -template t:out && cat out";
+    assert_eq!(site.ok(template), "oldold\n");
+
+    // The second delete leaves v3 without any key.
+    for change in ["put /app/a new", "del /app/a", "del /app/b"] {
+        site.ok(&format!("etcdctl {change}"));
+        assert_eq!(site.fails("etcdctl get /app/a", &["ETCDCTL_API"]).stdout, "");
+        site.fails(template, &["-backend etcdv3"]);
+    }
+
+    site.restart(|spec| spec.set("enable-v2", "false"));
+    assert_eq!(site.ok("etcdctl get /app/a"), "");
+    assert_eq!(site.ok(template), "\n");
+}
+
+#[test]
+fn watch_follows_both_apis() {
+    let (_cluster, shell) = start_ours();
+
+    // Nothing shows when a watch has begun, so the write is repeated. It leaves both stores empty.
+    for before in ["true", "etcdctl lock l true"] {
+        shell.ok(before);
+        let mut watch = shell.start("etcdctl watch /k");
+        let write = "etcdctl set /k seen; etcdctl rm /k";
+        let exit = e2e::until(TIMEOUT, || watch.exit().or_else(|| Some(shell.ok(write)).and(None)));
+        assert!(exit == Some(Exit::Code(0)) && watch.log().contains("seen"), "{}", watch.log());
+    }
+
+    // A script for v3 is not disturbed by other keys of v2, but it is told of a change to its own.
+    shell.ok("etcdctl set /other 1");
+    let mut watch = shell.start("etcdctl watch /k");
+    let is_seen = || shell.ok("etcdctl put /k new") == "OK\n" && watch.log().contains("PUT");
+    assert!(e2e::until(TIMEOUT, || is_seen().then_some(())).is_some(), "{}", watch.log());
+
+    let write = "etcdctl set /k old";
+    let exit = e2e::until(TIMEOUT, || watch.exit().or_else(|| Some(shell.ok(write)).and(None)));
+    assert!(exit == Some(Exit::Code(1)) && watch.log().contains("ETCDCTL_API"), "{}", watch.log());
+}
+
+#[test]
+fn a_script_for_v3_runs_beside_unrelated_v2_keys() {
+    let script = "set -e; etcdctl put k v; etcdctl get k; etcdctl get none; etcdctl del k
+        etcdctl get k --prefix; etcdctl --command-timeout 9s get none; etcdctl put k v; etcdctl role list";
+    let check = |(_cluster, shell): (Cluster, Shell)| {
+        // This fails where v2 is off.
+        let _ = shell.run("etcdctl set /flannel/config 1");
+        let found = shell.run(script);
+        assert_eq!((&*found.stdout, &*found.stderr), ("OK\nk\nv\n1\nOK\n", ""), "{found:?}");
+    };
+
+    check(start_ours());
+    #[cfg(feature = "real")]
+    {
+        check(start(Program::GoEtcd34, &[("enable-v2", "true")]));
+        check(start(Program::GoEtcd34, &[("enable-v2", "false")]));
+        check(start(Program::GoEtcd37, &[]));
+    }
+}
+
+#[test]
+fn all_commands_reach_the_cluster_that_a_variable_of_v2_names() {
+    let mut site = Operator::start("endpoint-variables", 1, &[]);
+    site.ok("unset ETCDCTL_ENDPOINTS");
+    for variable in ["ETCDCTL_ENDPOINT", "ETCDCTL_PEERS"] {
+        for api in ["", "3"] {
+            // An invalid format ends the command before it can reach the default endpoint.
+            let etcdctl = format!("ETCDCTL_API={api} {variable}=$M0 etcdctl");
+            let endpoints = format!("ETCDCTL_ENDPOINTS=[{}]", site.cluster.endpoints()[0]);
+            site.fails(&format!("{etcdctl} --debug -w none del /k"), &[&endpoints]);
+            assert_eq!(site.ok(&format!("{etcdctl} put /k v && {etcdctl} del /k")), "OK\n1\n");
+        }
+    }
+    site.ok("ETCDCTL_ENDPOINTS=unix://none v2 -C $M0 ls");
+}
+
+#[test]
+fn a_shell_that_is_set_up_for_v2_runs_the_commands_of_v3_that_need_none_of_its_keys() {
     let mut site = Operator::start("v2-shell", 1, &[("bcrypt-cost", "4")]);
     site.ok("export ETCDCTL_API=2; etcdctl set /k old");
     for (line, expected) in [
@@ -62,16 +234,16 @@ fn a_shell_that_is_set_up_for_v2_runs_the_commands_of_v3() {
         ("etcdctl --no-sync -o json --total-timeout 9s -C $M0 lease list", r#""cluster_id""#),
         ("(unset ETCDCTL_ENDPOINTS; ETCDCTL_PEERS=$M0 etcdctl endpoint status)", ", true, "),
         ("etcdctl -C $M0 get --search old /", "/k"),
-        ("ETCDCTL_CA_FILE=ca etcdctl template -version 2>&1", "ignores ETCDCTL_CA_FILE"),
+        ("etcdctl export -- /", "k: old"),
+        ("echo 'k: new' | TMPDIR=$PWD etcdctl apply /app - --yes; etcdctl get /app/k", "new\n"),
     ] {
         let stdout = site.ok(line);
         assert!(stdout.contains(expected), "{line}: {stdout}");
     }
 
-    // The shell's `get` would not find this key.
-    let put = site.run("etcdctl put /k new");
-    assert!(put.stdout == "OK\n" && put.stderr.contains("separate from v2's"), "{put}");
-    assert_eq!(site.ok("etcdctl get /k"), "old\n");
+    for command in ["del /k", "put --if-absent /k new", "wait --absent /k", "auth status"] {
+        site.fails(&format!("etcdctl {command}"), &["set ETCDCTL_API=3"]);
+    }
 
     site.ok("export ETCDCTL_API=3; etcdctl user add root:pw && etcdctl auth enable");
     site.ok("ETCDCTL_API=2 ETCDCTL_USERNAME=root:pw etcdctl lease list");
@@ -79,35 +251,19 @@ fn a_shell_that_is_set_up_for_v2_runs_the_commands_of_v3() {
 }
 
 #[test]
-fn a_shell_that_is_set_up_for_v3_runs_the_commands_of_v2() {
+fn the_commands_of_v2_take_the_flags_of_v3_but_fail_if_the_variable_selects_v3() {
     let mut site = Operator::start("v3-shell", 1, &[("bcrypt-cost", "4")]);
-    site.ok("ETCDCTL_CACERT=/nonexistent etcdctl ls");
-    site.ok("v2 user add ann:pw");
-    let removed = site.run("etcdctl user remove ann");
-    assert_eq!(removed.stdout, "User ann removed\n");
-    assert!(removed.stderr.contains("for v3's, use `delete`"), "{removed}");
+    site.ok("etcdctl cluster-health");
+    for command in ["set /k v", "ls", "user remove ann"] {
+        site.fails(&format!("etcdctl {command}"), &["set ETCDCTL_API=2"]);
+    }
 
+    site.ok("unset ETCDCTL_API; ETCDCTL_CACERT=/nonexistent etcdctl ls");
     site.ok("etcdctl user add root:pw && etcdctl auth enable");
     site.fails("etcdctl set /k v", &["v3 auth is on"]);
     site.ok("etcdctl --user root:pw set /k v");
     assert!(site.ok("etcdctl --user root --password pw -w json ls").contains(r#""key":"/k""#));
-}
 
-#[test]
-fn a_hint_says_when_only_an_earlier_write_selects_v3() {
-    let mut site = Operator::start("written-v3", 1, &[]);
-    site.ok("unset ETCDCTL_API; etcdctl lock l true");
-    assert_eq!(site.run("etcdctl get /missing").stderr, "", "v2 has no keys");
-
-    site.ok("etcdctl set /k v");
-    for line in ["etcdctl get /missing", "etcdctl user list"] {
-        let found = site.run(line);
-        assert!(found.code == 0 && found.stdout.is_empty(), "{found}");
-        assert!(found.stderr.contains("set ETCDCTL_API=2"), "{line}: {found}");
-    }
-    assert_eq!(site.run("ETCDCTL_API=2 etcdctl get /missing").code, 4);
-    assert_eq!(site.run("ETCDCTL_API=3 etcdctl get /missing").stderr, "");
-
-    site.ok("etcdctl put /used v");
-    assert_eq!(site.run("etcdctl user list").stderr, "", "v3 is in use");
+    // v3 has no keys, but it is the API whose auth is on.
+    site.ok("etcdctl --user root:pw auth disable && etcdctl set /k v");
 }

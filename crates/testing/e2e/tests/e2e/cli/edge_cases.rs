@@ -119,7 +119,7 @@ fn tables_and_listings_escape_control_characters_in_names() {
         r#"etcdctl role add r && etcdctl role grant-permission r read "$K" --prefix && etcdctl role get r"#,
         r#"etcdctl user add "$K:p" > added && etcdctl user list"#,
         r#"etcdctl user grant-role "$K" "$K" > granted && etcdctl user get "$K" --detail"#,
-        r#"etcdctl rm "$K" 2>&1 | cat"#,
+        r#"ETCDCTL_API=2 etcdctl rm "$K" 2>&1 | cat"#,
     ] {
         let shown = shell.ok(line);
         assert!(shown.contains(r"a\u{1b}[2J\nb") && !shown.contains('\u{1b}'), "{line}: {shown:?}");

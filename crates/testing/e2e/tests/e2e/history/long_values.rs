@@ -8,7 +8,7 @@ fn history_marks_a_truncated_value_and_says_how_to_read_it() {
     let mut site = Operator::start("long-history", 1, &[]);
     let long = "x".repeat(300);
     site.ok(&format!("etcdctl put /k {long}; etcdctl put /k {}", &long[..256]));
-    site.ok(&format!("etcdctl set /k {long}; etcdctl set /k short"));
+    site.ok(&format!("v2 set /k {long}; v2 set /k short"));
 
     for line in ["etcdctl history /k", "etcdctl history --v2 /k"] {
         let changes = site.json(line);

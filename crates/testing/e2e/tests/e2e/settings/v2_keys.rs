@@ -29,7 +29,7 @@ fn check_the_three_commands(mut site: Operator) {
     site.ok(r#"printf '%s\n' 'db/host: db1' 'jobs/: ""' 'same: 1' 'text: a+b&c=%41 é' > app.yaml"#);
     let original = site.ok("etcdctl export --v2 app");
     assert_eq!(original, "db: x\nold/deep/key: 1\nsame: 1\n");
-    assert!(site.run("etcdctl export /app").stderr.contains("add --v2"));
+    site.fails("ETCDCTL_API= etcdctl export /app", &["add --v2"]);
 
     exits(&mut site, "etcdctl apply --v2 /app app.yaml --yes", 3, &["app.yaml:1:1", "--prune"]);
     exits(&mut site, "etcdctl diff --v2 /app app.yaml", 1, &["delete  /app/old/deep/key"]);

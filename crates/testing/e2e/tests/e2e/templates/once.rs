@@ -60,7 +60,7 @@ const COMMAND_LINES: &[Row] = &[
         ./confd etcd --node $ETCDCTL_ENDPOINTS --onetime --config-file /dev/null --confdir etc --prefix /app; cat out/a"#,
         "10.0.0.9", ""),
     ("node beats endpoints", r#"resource a "$NAME"; n=$ETCDCTL_ENDPOINTS
-        ETCDCTL_API=2 ETCDCTL_ENDPOINTS=unix://none etcdctl template -once -config-file /dev/null -confdir etc -node $n; cat out/a"#,
+        ETCDCTL_API=2 ETCDCTL_ENDPOINTS=unix://none etcdctl template -once -config-file /dev/null -confdir etc -backend etcdv3 -node $n; cat out/a"#,
         "shop", ""),
     ("no member", r#"echo old > out/a; resource a "$NAME"; resource b "$NAME"; ONCE="${ONCE% *} unix://none"; once; cat out/*"#,
         "exit 1|old", "ERROR No response from unix://none"),
@@ -72,10 +72,10 @@ const COMMAND_LINES: &[Row] = &[
         "1", "/app/no"),
     ("fatal error", r#"echo '{{parseInt (key "/app/name")}}' > t; etcdctl template -template t:out/a; echo $?"#,
         "1", "FATAL template: t:1:"),
-    ("v2 first", r#"put /both/a 3; put /both/b 3; set2 /both/a 2; etcdctl mkdir /both/empty
+    ("both stores", r#"put /both/a 3; put /both/b 3; set2 /both/a 2; etcdctl mkdir /both/empty
         resource a '{{getvs "/*/*"}}{{ls "/both"}}' 'keys = ["/both", "/app/name", "/none"]'
-        once; cat out/a; once -backend etcdv3; cat out/a; once -backend etcdv2"#,
-        "exit 0|[2 3 shop][a b]exit 0|[3 3 shop][a b]exit 1", "100: Key not found (/app)"),
+        once; once -backend etcdv3; cat out/a; once -backend etcdv2"#,
+        "exit 1|exit 0|[3 3 shop][a b]exit 1", "100: Key not found (/app)"),
     ("spare slashes", r#"put /marked/ directory; put /marked/a 1; put /marked//b 2
         resource a '{{getvs "/marked/*"}} {{getv "/marked"}}' 'keys = ["/marked"]'; once; cat out/a"#, "exit 0|[1 2] directory", ""),
     ("neighbours", r#"resource a '{{exists "/app-2/name"}}'; once; cat out/a"#, "exit 0|false", ""),

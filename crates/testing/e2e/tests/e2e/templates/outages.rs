@@ -3,9 +3,9 @@
 use e2e::{Authority, Cluster, Program, TempDir};
 use nix::sys::signal::Signal;
 
-use super::{Host, check, member};
+use super::Host;
 
-/// Tests both stores with a cluster that is down at first, a restore that reuses revisions, and a
+/// Tests v2, or else v3, with a cluster that is down at first, a restore that reuses revisions, and a
 /// lost history.
 pub(super) fn files_stay_and_everything_resumes(program: Program, has_v2: bool) {
     let cluster = Cluster::describe("templates", &[program], |_, spec| {
@@ -16,10 +16,8 @@ pub(super) fn files_stay_and_everything_resumes(program: Program, has_v2: bool) 
     let (host, spec) = (Host::new(&cluster), &cluster.specs()[0]);
     let data = spec.data_dir().display().to_string();
     let write = |value: &str| {
-        host.sh(&format!(
-            "put /new/k {value}; {} /old/k {value}",
-            if has_v2 { "set2" } else { "put" }
-        ));
+        let write = if has_v2 { "set2" } else { "put" };
+        host.sh(&format!("{write} /new/k {value}; {write} /old/k {value}"));
     };
     let wait_for = |value: &str| ["out/new", "out/old"].map(|name| host.wait_for(name, value));
     host.sh(r#"for n in new old; do resource $n "{{getv \"/$n/k\"}}" "keys = '/$n'"; printf kept > out/$n; done"#);
@@ -35,7 +33,7 @@ pub(super) fn files_stay_and_everything_resumes(program: Program, has_v2: bool) 
     host.sh(&format!("cp -a {data} backup"));
     member.restart();
     write("missed");
-    host.sh(r#"put /x 1; put /x 2; etcdctl compaction $(etcdctl get /x -w fields | sed -n 's/"Revision" : //p')"#);
+    host.sh(r#"put /x 1; etcdctl del /x; etcdctl compaction $(etcdctl get /x -w fields | sed -n 's/"Revision" : //p')"#);
     running.0.signal(Signal::SIGCONT);
     wait_for("missed");
 
@@ -121,22 +119,15 @@ fn tls_can_be_configured_with_confd_or_etcdctl_settings() {
             .set("trusted-ca-file", &ca)
             .set("client-cert-auth", "true")
     });
-    Host::new(&cluster).sh("set2 /app/name v2; put /new v3");
+    Host::new(&cluster).sh("set2 /app/name v3; put /app/name v3; put /new v3");
     let host = Host::at(&format!("https://{}:2381", cluster.hosts()[0]));
     let finished = host.run(&format!(
         r#"resource a '{{{{getv "/app/name"}}}}{{{{getv "/new"}}}}' 'keys = ["/app", "/new"]'
         once; export CONFD_CLIENT_KEY={key}; once -client-ca-keys {ca} -client-cert {cert}; cat out/a; rm out/a
         etcdctl template -once -config-file /dev/null -confdir etc --cacert {ca} --cert {cert}; cat out/a"#
     ));
-    assert_eq!(finished.stdout, "exit 1\nexit 0\nv2v3v2v3", "{}", finished.stderr);
+    assert_eq!(finished.stdout, "exit 1\nexit 0\nv3v3v3v3", "{}", finished.stderr);
     assert!(finished.stderr.contains("certificate with -client-ca-keys"), "{}", finished.stderr);
-}
-
-#[test]
-fn a_template_sees_both_v2_and_v3_keys_under_one_prefix() {
-    let script = r#"resource a '{{getvs "/mixed/*/*"}}' 'keys = "/mixed"'
-        put /mixed/web/a v3; put /mixed/both/a lost; set2 /mixed/both/a won; set2 /mixed/db/a v2; once; cat out/a"#;
-    check(&member(), &[("mixed", script, "exit 0|[v2 v3 won]", "")]);
 }
 
 /// Go's proxy confirms a shared watch with the requested revision, which hides a restore.

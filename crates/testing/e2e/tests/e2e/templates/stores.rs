@@ -1,5 +1,7 @@
 //! One of the two stores refuses the user, is switched off, or is not served by the endpoint.
 
+use std::time::Duration;
+
 use e2e::{Cluster, Program, Proxy};
 
 use super::{Host, Row, check, check_at};
@@ -17,8 +19,7 @@ const KEYS: &str =
     "set2 /old/a 1; set2 /services/web/a 10.0.0.1:80; put /new/a 2; set2 /none-like 1
     set2 /mixed/list/a 1; put /mixed/b 2; set2 /copied/a 1; set2 /copied/list/b 1; put /copied/a 2";
 
-const WITHHELD: &str = "has no keys in v3, and cannot be read from v2";
-const UNREAD_V2: &str = "WARNING Cannot read v2, so only v3 keys are used";
+const WITHHELD: &str = "may have keys in v2, which cannot be read";
 
 #[rustfmt::skip]
 const V2_REFUSES: &[Row] = &[
@@ -27,11 +28,11 @@ const V2_REFUSES: &[Row] = &[
     ("one path of two", r#"resource a x 'keys = ["/new", "/old"]'; once $APP"#, "exit 1", WITHHELD),
     ("ls", r#"echo '{{ls "old"}}' > t; once $APP -template t:out/a; ls out"#, "exit 1", WITHHELD),
     ("service", r#"echo '{{service "web@registrator"}}' > t; once $APP -template t:out/a; ls out"#, "exit 1", WITHHELD),
-    ("both stores", "list /mixed; once $APP; ls out", "exit 1", "only v2 has keys in"),
-    ("a copy", "list /copied; once $APP; cat out/a", "exit 0|[2]", ""),
+    ("both stores", "list /mixed; once $APP; ls out", "exit 1", WITHHELD),
+    ("half a copy", "list /copied; once $APP; ls out", "exit 1", WITHHELD),
     ("no user", "list /old; once; ls out", "exit 1", "user name is empty"),
     ("only v2", "list /old; once $APP -backend etcdv2; ls out", "exit 1", "v3 auth is on"),
-    ("remedy: root", "list /old; once -basic-auth -username root -password r; cat out/a", "exit 0|[1]", ""),
+    ("remedy: root", "list /old; once -backend etcdv2 -basic-auth -username root -password r; cat out/a", "exit 0|[1]", ""),
     ("remedy: only v3", "list /old; once $APP -backend etcdv3; cat out/a", "exit 0|[]", ""),
 ];
 
@@ -46,7 +47,7 @@ const V3_WORKS: &[Row] = &[
 
 #[rustfmt::skip]
 const V2_UNSUPPORTED: &[Row] = &[
-    ("warning", "list /old; once $APP; cat out/a", "exit 0|[]", UNREAD_V2),
+    ("no v2", "list /old; once $APP; cat out/a", "exit 0|[]", ""),
     ("only v2", "list /old; once $APP -backend etcdv2; ls out", "exit 1", "the endpoint does not serve v2"),
 ];
 
@@ -117,12 +118,12 @@ fn v2_users_need_no_v3_login_while_v2_is_open() {
     let cluster = start(Program::Ours, Some("true"));
     Host::new(&cluster).sh(&format!("{KEYS}; {ENABLE_AUTH}"));
 
-    let ls = r#"echo '{{len (ls "/old")}}{{len (service "web@registrator")}}' > t
-        once -template t:out/a; cat out/a"#;
-    let unread_v3 = "WARNING Cannot read v3, so only v2 keys are used";
+    let service =
+        r#"echo '{{len (service "web@registrator")}}' > t; once -template t:out/a; cat out/a"#;
     let rows = [
-        ("v2 list", "list /old; once; cat out/a", "exit 0|[1]", unread_v3),
-        ("ls", ls, "exit 0|11", unread_v3),
+        ("v2 list", "list /old; once; ls out", "exit 1", "choose with -backend etcdv2"),
+        ("remedy", "list /old; once -backend etcdv2; cat out/a", "exit 0|[1]", ""),
+        ("service", service, "exit 0|1", "WARNING Cannot read v3, so only v2 keys are used"),
         ("v3 list", "list /new; once; ls out", "exit 1", "user name is empty"),
     ];
     check(&cluster, &[&rows, V3_WORKS].concat());
@@ -136,23 +137,22 @@ fn check_without_v2(program: Program, enable_v2: Option<&str>, rows: &[Row]) {
 
 #[test]
 fn v3_users_can_render_if_v2_is_switched_off() {
-    check_without_v2(Program::Ours, Some("false"), &V2_UNSUPPORTED[1..]);
+    check_without_v2(Program::Ours, Some("false"), V2_UNSUPPORTED);
 }
 
 #[test]
-fn keys_that_remain_after_v2_is_switched_off_are_not_rendered_as_empty() {
-    let mut cluster = start(Program::Ours, None);
-    Host::new(&cluster).sh(&format!("{KEYS}; etcdctl del /copied/a"));
-    cluster.member_mut(0).kill9();
-    let _member = cluster.specs()[0].clone().set("enable-v2", "false").start();
+fn a_template_that_renders_correctly_logs_no_error() {
+    for enable_auth in [ENABLE_AUTH.to_owned(), enable_v2_auth("--readwrite")] {
+        let cluster = start(Program::Ours, None);
+        let host = Host::new(&cluster);
+        host.sh(&format!(r#"put /new/a 2; printf %s '{{{{key "new/a"}}}}' > t; {enable_auth}"#));
+        let running = host.start("-template t:out/a --user app:p");
+        host.wait_for("out/a", "2");
 
-    let rows = [
-        ("v2 list", "list /old; once; ls out", "exit 1", WITHHELD),
-        ("both stores", "list /mixed; once; cat out/a", "exit 0|[2]", UNREAD_V2),
-        ("du", "etcdctl du /old/ 2>&1 | grep -c 'not looked at'", "1", ""),
-        ("after a copy", "put /copied/a 1; list /old; once; cat out/a", "exit 0|[]", ""),
-    ];
-    check(&cluster, &[&rows, V3_WORKS].concat());
+        // A refused watch would be reported at its second attempt, after half a second.
+        let error = e2e::until(Duration::from_secs(1), || running.0.log().find("ERROR"));
+        assert!(error.is_none(), "{}", running.0.log());
+    }
 }
 
 #[cfg(feature = "real")]
@@ -171,7 +171,7 @@ fn v3_users_can_render_from_go_3_7() {
 fn enabling_auth_under_a_running_template_is_logged_and_keeps_the_file() {
     let cluster = start(Program::Ours, None);
     let host = Host::new(&cluster);
-    host.sh(&format!("{KEYS}; list /old"));
+    host.sh("set2 /old/a 1; list /old");
     let running = host.start("-watch --user app --password p -log-level debug");
     host.wait_for("out/a", "[1]");
     running.wait_log("Watching");

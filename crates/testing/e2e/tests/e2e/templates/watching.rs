@@ -98,13 +98,13 @@ fn failures_are_retried_and_a_hanging_command_blocks_no_other_template() {
     for text in ["Config check failed", "Reload failed", "key does not exist: /held"] {
         running.wait_log(text);
     }
-    host.sh("touch mended; set2 /held v2");
-    for (name, text) in [("out/b", "x"), ("log", "done\n"), ("out/d", "v2")] {
+    host.sh("touch mended; put /held v3");
+    for (name, text) in [("out/b", "x"), ("log", "done\n"), ("out/d", "v3")] {
         host.wait_for(name, text);
     }
     host.sh("rm out/d");
     running.0.signal(Signal::SIGHUP);
-    host.wait_for("out/d", "v2");
+    host.wait_for("out/d", "v3");
     assert_eq!(running.end(Signal::SIGINT), Exit::Code(0));
     assert_eq!(host.sh("ls -A out | grep -v reload"), "b\nc\nd\n");
 }
@@ -157,35 +157,12 @@ fn templates_share_watches_and_a_change_renders_only_the_affected_template() {
     eventually("all files", TIMEOUT, || {
         (running.0.log().matches("has been updated").count() == 100).then_some(())
     });
-    host.sh("put /many/150/k three; set2 /many/160/k two");
+    host.sh("put /many/150/k three; put /many/160/k two");
     host.wait_for("out/150", "three");
     host.wait_for("out/160", "two");
-    host.sh("etcdctl rm -r /many");
+    host.sh("etcdctl del --prefix /many/160/");
     host.wait_for("out/160", "none");
     let log = running.0.log();
     assert_eq!((log.matches("Watching").count(), log.matches(" sync\n").count()), (2, 103));
     assert!(std::fs::read_dir(format!("/proc/{}/fd", running.0.id())).unwrap().count() < 60);
-}
-
-#[test]
-fn a_directory_that_exists_in_v2_and_v3_causes_one_warning() {
-    let cluster = Cluster::start("templates-both", e2e::Program::Ours, 1);
-    let host = Host::new(&cluster);
-    host.sh(r#"set2 /copied/k old; put /copied/k old; set2 /only2/k v; put /only3/k v
-        set2 /deleted/k v; put /deleted/k v; etcdctl rm /deleted/k
-        set2 /leased/k v; put /leased/k v --lease "$(etcdctl lease grant 600 | cut -d' ' -f2)"
-        resource a '{{getv "/copied/k"}}' "keys = ['/copied', '/deleted', '/leased', '/only2', '/only3']""#);
-    let warning = "exists in both v2 and v3";
-    for backend in ["etcdv2", "etcdv3"] {
-        assert!(!host.run(&format!("once -backend {backend}")).stderr.contains(warning));
-    }
-    let running = host.start("-watch");
-    for value in ["new", "newer"] {
-        host.sh(&format!("set2 /copied/k {value}"));
-        host.wait_for("out/a", value);
-    }
-    let log = running.0.log();
-    let warned = log.lines().filter(|it| it.contains(warning) && it.contains("-backend etcdv2"));
-    let paths = Vec::from_iter(warned.filter_map(|line| line.split('"').nth(1)));
-    assert_eq!(paths, ["/copied", "/deleted"], "{log}");
 }

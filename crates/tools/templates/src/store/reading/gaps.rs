@@ -1,18 +1,24 @@
-//! Decides whether a file may be rendered although a store has refused a read or is not served.
+//! Decides whether the keys of a reading, which merges both stores, are those of the store that
+//! [`Verdict`] chooses.
 //!
 //! Most users have keys in only one store, and need no access to the other. But a path that looks
 //! empty only because its store was not read must never empty a file.
 
-use discovery::UnreadV2;
+use discovery::{UnreadV2, V2Holds, Verdict};
 use etch_client::v2::Error as V2Error;
-use futures_util::{StreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::{InV2, InV3, Reading, V3_REQUESTS_MAX, V3Spans};
+use super::{InV2, InV3, Reading, V3Spans};
 use crate::span::{Subtree, outermost};
-use crate::store::{Backend, Needs, ReadError, V2, is_denial};
+use crate::store::{Backend, Needs, ReadError, V2};
+
+/// Maximum number of concurrent questions about v2. A member answers them on one thread.
+const QUESTIONS_MAX: usize = 8;
+
+const REMEDY: &str = "choose with -backend etcdv2 or -backend etcdv3";
 
 impl Reading<'_> {
-    /// Checks that the keys that were read are all that `needs` covers.
+    /// Checks that the keys that were read are the right ones for `needs`, and all of them.
     pub(crate) async fn verify(&self, needs: &Needs) -> Result<(), ReadError> {
         let result = self.verify_both(needs).await;
         if result.is_err() {
@@ -23,162 +29,140 @@ impl Reading<'_> {
     }
 
     async fn verify_both(&self, needs: &Needs) -> Result<(), ReadError> {
-        let unread_in_v2 = self.tolerate_v2_failures(needs)?;
-        self.tolerate_v3_refusals(needs)?;
-        self.rule_out_v2_keys(&unread_in_v2).await?;
+        self.check_v3_refusals(needs)?;
+        self.check_v2_failures(needs).await?;
+        self.check_conflicts(needs).await?;
         self.require_v2_keys(needs).await
     }
 
-    /// Returns the spans that v2 has not served, if v3 may stand in for all of them.
-    fn tolerate_v2_failures(&self, needs: &Needs) -> Result<Vec<(Subtree, &V2Error)>, ReadError> {
+    fn check_v3_refusals(&self, needs: &Needs) -> Result<(), ReadError> {
+        let V3Spans { required, optional } = self.v3_spans(needs);
+        let refusal = |span: &Subtree| match span.find_in(&self.v3) {
+            Some(InV3::Refused(refusal)) => Some(&refusal.message),
+            Some(InV3::Read) | None => None,
+        };
+
+        for span in required.iter().chain(&optional) {
+            let Some(message) = refusal(span) else { continue };
+            let is_key = self.store.backend != Backend::V2 && needs.keys.contains(span);
+
+            // `-template` asks for a key with and without its leading slash. Either is enough.
+            let other = span.other_spelling();
+            let is_other_read = needs.keys.contains(&other) && refusal(&other).is_none();
+            if self.store.v3.seen.contains(span) || !(is_other_read || optional.contains(span)) {
+                return Err(ReadError::Refused(message.clone()));
+            }
+
+            if optional.contains(span) && is_key {
+                return Err(ReadError::Refused(format!("{message}; v2 has the path, so {REMEDY}")));
+            }
+            if optional.contains(span) {
+                self.store.report_unread_v3(message);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if v2 may have keys in a span that it has not served.
+    async fn check_v2_failures(&self, needs: &Needs) -> Result<(), ReadError> {
         let (v2, backend) = (&self.store.v2, self.store.backend);
         let mut unread = Vec::new();
         for span in outermost(&needs.in_v2(backend)) {
             let Some(InV2::Failed(error)) = span.find_in(&self.v2) else { continue };
 
-            let is_tolerable = if needs.keys.contains(&span) {
-                backend == Backend::Either && V2::is_closed(error) && !v2.is_used()
-            } else {
-                !v2.seen.contains(&span)
-            };
-            if !is_tolerable {
+            // A proxy's error page looks like a v2 that is off, and must not remove keys from a file.
+            let is_key = needs.keys.contains(&span);
+            let is_lost = v2.seen.contains(&span) && (!is_key || self.is_empty(&span));
+            if is_lost || (is_key && backend == Backend::V2) {
                 return Err(v2.failure(error));
             }
-            unread.push((span, error));
-        }
-        Ok(unread)
-    }
-
-    fn tolerate_v3_refusals(&self, needs: &Needs) -> Result<(), ReadError> {
-        let v3 = &self.store.v3;
-        let V3Spans { required, optional } = self.v3_spans(needs);
-        let refusal = |span: &Subtree| match span.find_in(&self.v3) {
-            Some(InV3::Refused(message)) => Some(message),
-            Some(InV3::Read) | None => None,
-        };
-
-        for span in &required {
-            let Some(message) = refusal(span) else { continue };
-
-            // `-template` asks for a key with and without its leading slash. Either is enough.
-            let other = span.other_spelling();
-            let is_other_read = needs.keys.contains(&other)
-                && (refusal(&other).is_none() || optional.contains(&other));
-            if !is_other_read || v3.seen.contains(span) {
-                return Err(ReadError::Refused(message.clone()));
-            }
+            unread.push((span, error.clone()));
         }
 
-        for span in &optional {
-            let Some(message) = refusal(span) else { continue };
-
-            let is_login_lost = v3.is_used() && !is_denial(message);
-            if is_login_lost || v3.seen.contains(span) {
-                return Err(ReadError::Refused(message.clone()));
-            }
-            self.store.report_unread_v3(message);
-        }
-        Ok(())
-    }
-
-    /// Fails if the file may lack keys that are in v2. A span that has passed this check with v3 keys
-    /// is known to belong to v3, and may become empty.
-    async fn rule_out_v2_keys(&self, unread: &[(Subtree, &V2Error)]) -> Result<(), ReadError> {
-        let store = self.store;
-        let doubtful: Vec<(Subtree, V2Error)> = unread
-            .iter()
-            .filter(|(span, _)| !store.only_in_v3.contains(span))
-            .map(|(span, error)| (span.clone(), (*error).clone()))
-            .collect();
-        let Some(cause) = doubtful.first().map(|(_, error)| V2::cause(error)) else {
+        // Usually one question settles all spans.
+        let Some((_, error)) = unread.first() else { return Ok(()) };
+        if UnreadV2::under(&self.store.v3.client, "", error).await.ok() == Some(UnreadV2::Empty) {
             return Ok(());
-        };
+        }
+        let checks = stream::iter(unread).map(|(span, error)| self.check_unread(span, error));
+        checks.buffered(QUESTIONS_MAX).try_collect().await
+    }
 
-        let whole = UnreadV2::under(&store.v3.client, "").await;
-        let has_empty_span = doubtful.iter().any(|(span, _)| self.is_empty(span));
-        let checks = doubtful.into_iter().map(|(span, error)| self.check_span(span, error, whole));
-        let mut checks = stream::iter(checks).buffered(V3_REQUESTS_MAX);
-        while let Some(result) = checks.next().await {
-            result?;
+    async fn check_unread(&self, span: Subtree, error: V2Error) -> Result<(), ReadError> {
+        let v3 = &self.store.v3;
+        let state = UnreadV2::under(&v3.client, &span.key, &error).await;
+        let state = state.map_err(|error| v3.failure(&span, &error))?;
+        if !state.may_differ(!span.is_tree && !self.is_empty(&span)) {
+            return Ok(());
         }
 
-        let may_miss_keys = match whole {
-            UnreadV2::Empty => false,
-            UnreadV2::Keys | UnreadV2::Withheld | UnreadV2::Unanswered => true,
-            UnreadV2::Unsupported => has_empty_span,
-        };
-        if may_miss_keys {
-            store.report_unread_v2(&cause);
-        }
-        Ok(())
+        let (path, cause) = (span.path(), V2::cause(&error));
+        Err(ReadError::Refused(format!(
+            "{path:?} may have keys in v2, which cannot be read: {cause}; if the keys are in v2, use \
+             a member that serves v2 and a user whom v2 admits, otherwise -backend etcdv3"
+        )))
     }
 
     fn is_empty(&self, span: &Subtree) -> bool {
         self.found.inside(span).next().is_none()
     }
 
-    /// Checks one span that v2 has answered with `error`. `whole` is the state of all of v2.
-    async fn check_span(
-        &self,
-        span: Subtree,
-        error: V2Error,
-        whole: UnreadV2,
-    ) -> Result<(), ReadError> {
-        let client = &self.store.v3.client;
-        let is_empty = self.is_empty(&span);
-        let state = match whole {
-            UnreadV2::Empty => whole,
-            UnreadV2::Unsupported if !is_empty => whole,
-            _ if is_empty => UnreadV2::under(client, &span.key).await,
-            _ if span.is_tree => UnreadV2::missing_in_v3(client, &span.key).await,
-            _ => UnreadV2::Empty,
-        };
-
-        let may_be_incomplete = match state {
-            UnreadV2::Empty => false,
-            UnreadV2::Keys => true,
-            // Members of 0.5 and older refuse this question too. With them, assume that the keys
-            // are in v3 if the template has found any key there.
-            UnreadV2::Withheld if whole == UnreadV2::Withheld => self.found.values.is_empty(),
-            UnreadV2::Withheld | UnreadV2::Unanswered => is_empty,
-            // A cluster without v2 is the usual case for users of v3.
-            UnreadV2::Unsupported => is_empty && !V2::is_closed(&error),
-        };
-        if !may_be_incomplete {
-            // Without a response, the next render must ask again.
-            if !is_empty && state != UnreadV2::Unanswered {
-                self.store.only_in_v3.insert(&span);
-            }
+    /// Fails if both stores have keys, and differ in a span that v2 has. Instances of services are
+    /// exempt, because each registrar chooses its own store.
+    async fn check_conflicts(&self, needs: &Needs) -> Result<(), ReadError> {
+        if self.store.backend != Backend::Either {
             return Ok(());
         }
+        let difference = outermost(&needs.keys).into_iter().find_map(|span| {
+            let keys = || self.found.inside(&span).map(|(key, _)| key);
+            let in_v2 = keys().find(|key| self.v2_keys.contains_key(*key))?.clone();
+            let differs = keys().any(|key| self.v2_keys.get(key) != Some(&true));
+            differs.then_some((span, in_v2))
+        });
+        let Some((span, key)) = difference else { return Ok(()) };
 
-        let (path, cause) = (span.path(), V2::cause(&error));
-        let problem =
-            if is_empty { "has no keys in v3" } else { "has a directory that only v2 has keys in" };
+        if Verdict::of(self.v3_has_keys(&span, &key).await?, V2Holds::OtherAnswer) == Verdict::V2 {
+            return Ok(());
+        }
+        let path = span.path();
         Err(ReadError::Refused(format!(
-            "{path:?} {problem}, and cannot be read from v2: {cause}; if the keys are in v2, use a \
-             member that serves v2 and a user whom v2 admits, otherwise -backend etcdv3"
+            "v2 and v3 both have keys, and differ in {path:?}; {REMEDY}"
         )))
     }
 
-    /// In confd, a missing v2 key is an error. That rule applies if only v2 is in use.
+    async fn v3_has_keys(&self, span: &Subtree, key: &[u8]) -> Result<bool, ReadError> {
+        let v3 = &self.store.v3;
+        // No revision means that the endpoint does not serve v3.
+        if self.has_v3_keys || self.found.revision == 0 {
+            return Ok(self.has_v3_keys);
+        }
+        discovery::v3_has_keys(&v3.client, key).await.map_err(|error| v3.failure(span, &error))
+    }
+
+    /// In confd, a missing v2 key is an error. That rule applies if v2 is the chosen store.
     async fn require_v2_keys(&self, needs: &Needs) -> Result<(), ReadError> {
         if !needs.are_keys_required {
             return Ok(());
         }
         let absence =
             outermost(&needs.keys).into_iter().find_map(|span| match self.v2.get(&span) {
-                Some(InV2::Absent(message)) => message.clone(),
+                Some(InV2::Absent(message)) => Some((message.clone()?, span)),
                 Some(InV2::Present | InV2::Failed(_)) | None => None,
             });
-        let Some(message) = absence else { return Ok(()) };
+        let Some((message, span)) = absence else { return Ok(()) };
 
-        let was_v3_never_written = self.found.revision == 1;
-        if self.store.backend == Backend::V2
-            || (was_v3_never_written && self.store.v2.has_keys().await?)
-        {
+        if self.store.backend == Backend::V2 {
             return Err(ReadError::Refused(message));
         }
-        Ok(())
+        // A path that was in v3 may become empty.
+        if self.has_v3_keys || self.store.v3.seen.contains(&span) {
+            return Ok(());
+        }
+
+        let v2 = if self.store.v2.has_keys().await? { V2Holds::OtherKeys } else { return Ok(()) };
+        match Verdict::of(self.v3_has_keys(&span, b"").await?, v2) {
+            Verdict::V2 => Err(ReadError::Refused(message)),
+            Verdict::V3 | Verdict::Conflict => Ok(()),
+        }
     }
 }

@@ -1,0 +1,279 @@
+//! Asks the cluster which API answers a command that both have, if `ETCDCTL_API` is not set.
+//!
+//! Invariants: both APIs are reached with the connection settings of the v3 command, so the choice
+//!             never changes the cluster.
+//! Source:     decision 0042.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use cli::{Call, Stop, escape, note, print};
+use discovery::{UnreadV2, V2Holds, Verdict, is_refusal, v3_has_keys};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::v2::{self, Get, Node, Watch};
+use etch_client::{Client, Error, User};
+use futures_util::future::select_ok;
+
+use crate::global_flags::RENAMED;
+use crate::v3::session::{self, BAD_CONNECTION, FAILED};
+use crate::v3::v2_keys;
+
+/// Timeout for the choice of a `member` command, which must also work without a quorum.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for a read of v2, which follows a response of v3.
+const V2_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay before a watch of v2 connects again.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
+
+/// The error codes of v2 for a missing key, and for a key under one that is not a directory.
+const NOT_FOUND: [u16; 2] = [100, 104];
+const UNAUTHORIZED: u16 = 110;
+const HISTORY_CLEARED: u16 = 401;
+
+/// What a command of both APIs is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Topic {
+    Get,
+    Watch,
+    /// Users, roles, and `auth enable`.
+    Auth,
+    AuthDisable,
+    Members,
+}
+
+/// Returns the command line for v2 if v2 answers. `call` is the command of v3. With `leans_to_v3`,
+/// it is spelled as only v3 allows, so v2 answers only if it has what is in question.
+pub(crate) fn ask(
+    call: &mut Call,
+    topic: Topic,
+    leans_to_v3: bool,
+) -> Result<Option<Vec<OsString>>, Stop> {
+    let mut for_v2 = None;
+    crate::runtime::run(async {
+        let needs_user = matches!(topic, Topic::Get | Topic::Watch);
+        let Some((client, full)) = session::probe(call, needs_user).await? else { return Ok(()) };
+        let key = call.bytes(0);
+
+        let verdict = match topic {
+            Topic::Get => of_key(&client, key, leans_to_v3).await,
+            Topic::Watch => of_watch(&client, call, key).await,
+            Topic::Auth | Topic::AuthDisable => of_auth(&client, topic, leans_to_v3).await,
+            Topic::Members => {
+                let asked =
+                    tokio::time::timeout(MEMBERS_TIMEOUT, of_rest(&client, b"", leans_to_v3));
+                Ok(asked.await.ok().and_then(Result::ok).unwrap_or(Verdict::V3))
+            }
+        };
+
+        match verdict {
+            Ok(Verdict::V3) => {}
+            Ok(Verdict::V2) => for_v2 = Some(v2_arguments(&full, &client)?),
+            Ok(Verdict::Conflict) if needs_user => return Err(conflict(key)),
+            Ok(Verdict::Conflict) => {
+                let text = "v2's auth is on, and v3 is in use too; set ETCDCTL_API to 2 or 3";
+                return Err(Stop::error(FAILED, text));
+            }
+            // The command would wait again, and then fail in the same way.
+            Err(error) => {
+                let code =
+                    if full.globals.text("user").is_some() { BAD_CONNECTION } else { FAILED };
+                return Err(session::explained(&client, &full, session::stop(code, error)).await);
+            }
+        }
+        Ok(())
+    })?;
+
+    if for_v2.is_some() {
+        note_v2();
+    }
+    Ok(for_v2)
+}
+
+pub(crate) fn note_v2() {
+    note("using the v2 API, because v3 has no keys; ETCDCTL_API=3 selects v3");
+}
+
+/// Makes the error for a key for which the user must choose the API.
+pub(crate) fn conflict(key: &[u8]) -> Stop {
+    let key = escape(&v2_keys::path(key));
+    Stop::error(FAILED, format!("v2 may answer differently for {key}; set ETCDCTL_API to 2 or 3"))
+        .with_hint("v2 and v3 have separate keys; after a move to v3, set --enable-v2=false")
+}
+
+async fn of_key(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdict, Error> {
+    let request = RangeRequest { key: key.to_vec().into(), ..RangeRequest::default() };
+    let (in_v3, is_refused) = match client.range(request).await {
+        Ok(found) => (found.kvs.into_iter().next().map(|pair| pair.value), false),
+        Err(error) if is_refusal(&error) => (None, true),
+        Err(error) => return Err(error),
+    };
+
+    let path = v2_keys::path(key);
+    let differs = match read_v2(client, &path).await {
+        Ok(node) => node.is_some_and(|node| {
+            let is_key = !node.dir && node.key.as_bytes() == path;
+            is_key && in_v3.as_deref() != Some(node.value.as_bytes())
+        }),
+        // If both APIs refuse the user, the error of v3 is the answer. The root is no key.
+        Err(_) if is_refused || path == b"/" => false,
+        Err(failure) => {
+            UnreadV2::under(client, &name(&path), &failure).await?.may_differ(in_v3.is_some())
+        }
+    };
+
+    let is_in_v3 = in_v3.is_some() || is_refused;
+    match (differs, is_in_v3) {
+        (true, _) => {
+            let v3_has_keys = is_in_v3 || v3_has_keys(client, key).await?;
+            Ok(Verdict::of(v3_has_keys, V2Holds::OtherAnswer))
+        }
+        (false, true) => Ok(Verdict::V3),
+        (false, false) => of_rest(client, key, leans_to_v3).await,
+    }
+}
+
+/// Decides if v2 has nothing that is in question.
+async fn of_rest(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdict, Error> {
+    if leans_to_v3 {
+        return Ok(Verdict::V3);
+    }
+
+    // A large store may be slow to respond, so the first response that means v3 ends the wait.
+    let v3 = async {
+        let has_keys = v3_has_keys(client, key).await.map_err(Err)?;
+        if has_keys { Err(Ok(Verdict::V3)) } else { Ok(has_keys) }
+    };
+    let v2 = async {
+        let root = read_v2(client, b"/").await.ok().flatten();
+        let has_keys = root.and_then(|root| root.nodes).is_some_and(|nodes| !nodes.is_empty());
+        if has_keys { Ok(V2Holds::OtherKeys) } else { Err(Ok(Verdict::V3)) }
+    };
+    match tokio::try_join!(v3, v2) {
+        Ok((v3_has_keys, v2)) => Ok(Verdict::of(v3_has_keys, v2)),
+        Err(settled) => settled,
+    }
+}
+
+/// The next write may go to v2 although v3 answers now, so both are watched then.
+async fn of_watch(client: &Client, call: &Call, key: &[u8]) -> Result<Verdict, Error> {
+    // A watch waits for the cluster as long as it takes.
+    let client = client.with_time_limit(None);
+    let verdict = of_key(&client, key, true).await?;
+    if verdict == Verdict::V3 {
+        let (call, key) = (call.clone(), key.to_vec());
+        std::thread::spawn(move || {
+            if let Err(stop) = crate::runtime::run(follow_v2(call, &key)) {
+                std::process::exit(stop.report());
+            }
+        });
+    }
+    Ok(verdict)
+}
+
+/// Runs beside the watch of v3. The first change in v2 ends the program, as in the command of v2
+/// or with a conflict.
+async fn follow_v2(mut call: Call, key: &[u8]) -> Result<(), Stop> {
+    let Some((client, _)) = session::probe(&mut call, true).await? else { return Ok(()) };
+    let Ok(v2) = client.v2_as_user() else { return Ok(()) };
+    let mut watcher = v2.keys().watch(key, Watch::default());
+
+    let event = loop {
+        match watcher.next().await {
+            Ok(event) if event.node.dir => {}
+            Ok(event) => break event,
+            Err(v2::Error::Unavailable(_)) => tokio::time::sleep(RECONNECT_DELAY).await,
+            Err(error) if error.is_code(HISTORY_CLEARED) => return Err(Stop::error(FAILED, error)),
+            // v2 is not served, at least not to this user.
+            Err(_) => return Ok(()),
+        }
+    };
+
+    let v3_has_keys = v3_has_keys(&client, key).await.map_err(session::failed)?;
+    if Verdict::of(v3_has_keys, V2Holds::OtherAnswer) == Verdict::Conflict {
+        return Err(conflict(key));
+    }
+    note_v2();
+    print(&crate::v2::format::response(&event, "simple"))?;
+    std::process::exit(0)
+}
+
+/// An API whose auth is on counts as having keys. `client` has no user.
+async fn of_auth(client: &Client, topic: Topic, leans_to_v3: bool) -> Result<Verdict, Error> {
+    let (is_on_in_v2, is_on_in_v3) = match client.rights(false).await? {
+        Some(rights) => {
+            (rights.v2.is_some_and(|it| it.is_auth_on), rights.v3.is_some_and(|it| it.is_auth_on))
+        }
+        // With v3 auth, Go's etcd refuses to list the keys, which has the same effect.
+        None => (is_v2_auth_on_in_go(client).await, false),
+    };
+    if !is_on_in_v2 {
+        return of_rest(client, b"", leans_to_v3 || is_on_in_v3).await;
+    }
+
+    let v2 = if topic == Topic::AuthDisable { V2Holds::OtherAnswer } else { V2Holds::OtherKeys };
+    Ok(Verdict::of(is_on_in_v3 || v3_has_keys(client, b"").await?, v2))
+}
+
+async fn is_v2_auth_on_in_go(client: &Client) -> bool {
+    let asked = first_response(client, Client::v2, async |v2| v2.document("/v2/auth/enable").await);
+    let Ok(document) = asked.await else { return false };
+    serde_json::from_str::<serde_json::Value>(&document.text).is_ok_and(|it| it["enabled"] == true)
+}
+
+/// Reads a v2 key, or a directory with its children, as the user or else as a guest.
+pub(crate) async fn read_v2(client: &Client, path: &[u8]) -> Result<Option<Node>, v2::Error> {
+    // For most users of v3 this is all, without another connection or password check.
+    if matches!(client.v2_keys_exist(&name(path)).await, Ok(Some(false))) {
+        return Ok(None);
+    }
+
+    let get = async |v2: v2::Client| v2.keys().get(path, Get::default()).await;
+    let mut response = first_response(client, Client::v2_as_user, get).await;
+    if client.user().is_some() && response.as_ref().is_err_and(|it| it.is_code(UNAUTHORIZED)) {
+        response = first_response(client, Client::v2, get).await;
+    }
+    match response {
+        Ok(response) => Ok(Some(response.node)),
+        Err(error) if NOT_FOUND.iter().any(|code| error.is_code(*code)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Sends a v2 request to all endpoints at once, so that a dead one delays no command of v3.
+async fn first_response<T>(
+    client: &Client,
+    connect: fn(&Client) -> Result<v2::Client, v2::Error>,
+    request: impl AsyncFn(v2::Client) -> Result<T, v2::Error>,
+) -> Result<T, v2::Error> {
+    let ask = async |endpoint: String| match request(connect(&client.only(&endpoint))?).await {
+        Err(error @ (v2::Error::Unavailable(_) | v2::Error::Failed(_))) => Err(error),
+        response => Ok(response),
+    };
+    let first = select_ok(client.endpoints().into_iter().map(|endpoint| Box::pin(ask(endpoint))));
+    v2::within(V2_TIMEOUT, first).await?.0
+}
+
+/// Returns a v2 path as [`Client::v2_keys_exist`] takes it.
+pub(crate) fn name(path: &[u8]) -> String {
+    String::from_utf8_lossy(path).trim_end_matches('/').to_owned()
+}
+
+/// Returns the same command for v2, with the connection settings of the command of v3.
+fn v2_arguments(call: &Call, client: &Client) -> Result<Vec<OsString>, Stop> {
+    let endpoints = client.v2().map_err(|error| Stop::error(FAILED, error))?.endpoints();
+    let endpoints: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
+    let mut args = vec![format!("--endpoints={}", endpoints.join(","))];
+
+    if let Some(User::Password { name, password }) = session::user(call, "", "Password: ")? {
+        args.push(format!("--username={name}:{password}"));
+    }
+    for (old, new) in RENAMED.iter().chain(&[("debug", "debug")]) {
+        if call.globals.is_given(new) && !["endpoints", "user", "write-out"].contains(new) {
+            args.push(format!("--{old}={}", call.globals.display(new)));
+        }
+    }
+
+    args.extend(call.path.iter().map(|command| command.name.to_owned()));
+    args.extend(call.separator.map(|_| "--".to_owned()));
+    Ok(args.into_iter().map(OsString::from).chain(call.arguments.iter().cloned()).collect())
+}

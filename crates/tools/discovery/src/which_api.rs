@@ -1,0 +1,137 @@
+//! The rule by which `etcdctl` and the templates choose between v2 and v3, if the user has not.
+//!
+//! Invariants: a refusal never counts as an empty store. A v2 that is off or absent has no keys.
+//! Source:     decision 0042.
+
+use etch_client::browse::FindRequest;
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::history::ChangesRequest;
+use etch_client::{Client, Code, Error, ErrorKind, v2};
+
+/// What v2 holds, seen from one command or one path of a template.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum V2Holds {
+    /// No keys.
+    Nothing,
+    /// Keys, but none that would change the answer of v3.
+    OtherKeys,
+    /// The keys in question, and its answer is not known to equal that of v3.
+    OtherAnswer,
+}
+
+/// The result of the rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// v2 answers.
+    V2,
+    /// v3 answers.
+    V3,
+    /// Either answer may be the wrong one, so the user must choose.
+    Conflict,
+}
+
+impl Verdict {
+    /// Applies the rule.
+    #[must_use]
+    pub fn of(v3_has_keys: bool, v2: V2Holds) -> Self {
+        match (v3_has_keys, v2) {
+            (_, V2Holds::Nothing) | (true, V2Holds::OtherKeys) => Self::V3,
+            (false, _) => Self::V2,
+            (true, V2Holds::OtherAnswer) => Self::Conflict,
+        }
+    }
+}
+
+/// Whether v3 has any key, or remembers that it had `key`. Without the latter, deleting the last
+/// key of v3 would bring back its old copy in v2. `key` may be empty.
+///
+/// # Errors
+/// Fails if no member responds in time.
+pub async fn v3_has_keys(client: &Client, key: &[u8]) -> Result<bool, Error> {
+    let everything = RangeRequest {
+        key: vec![0].into(),
+        range_end: vec![0].into(),
+        limit: 1,
+        keys_only: true,
+        ..RangeRequest::default()
+    };
+    match client.range(everything).await {
+        Ok(found) if !found.kvs.is_empty() => return Ok(true),
+        Ok(_) if key.is_empty() => return Ok(false),
+        Ok(_) => {}
+        Err(error) if is_refusal(&error) => return Ok(true),
+        Err(error) => return Err(error),
+    }
+
+    let request = ChangesRequest { key: key.to_vec().into(), ..ChangesRequest::default() };
+    Ok(has_changes(client, request).await)
+}
+
+/// Whether the cluster knows a change that matches. Go's etcd knows none.
+pub async fn has_changes(client: &Client, mut request: ChangesRequest) -> bool {
+    request.limit = 1;
+    while let Ok(Some(page)) = client.changes(request.clone()).await {
+        if !page.changes.is_empty() || page.next.is_none() {
+            return !page.changes.is_empty();
+        }
+        request.before = page.next;
+    }
+    false
+}
+
+/// Whether v3 has refused the user, rather than the request.
+#[must_use]
+pub fn is_refusal(error: &Error) -> bool {
+    matches!(error.kind(), ErrorKind::Unauthenticated | ErrorKind::PermissionDenied)
+}
+
+/// What is known about a path that could not be read from v2.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnreadV2 {
+    /// v2 has no keys there.
+    Empty,
+    /// v2 has keys there.
+    Keys,
+    /// v2 may have keys there, and does not tell this user.
+    Withheld,
+}
+
+impl UnreadV2 {
+    /// Asks over gRPC about the keys at and under a path, which v2 has answered with `failure`.
+    /// The path has no trailing slash, so the root is empty.
+    ///
+    /// # Errors
+    /// Fails if no member responds in time.
+    pub async fn under(client: &Client, path: &str, failure: &v2::Error) -> Result<Self, Error> {
+        let is_served = matches!(failure, v2::Error::Key(_) | v2::Error::DeadlineExceeded);
+        let state = match client.v2_keys_exist(path).await {
+            Ok(Some(true)) => Self::Keys,
+            Ok(None) if is_served => Self::Withheld,
+            Ok(Some(false) | None) => return Ok(Self::Empty),
+            // A user who may not ask about the path still learns whether v2 has any key.
+            Err(error) if is_refusal(&error) => match client.v2_keys_exist("").await {
+                Ok(Some(false)) => return Ok(Self::Empty),
+                _ => Self::Withheld,
+            },
+            Err(error) => return Err(error),
+        };
+        Ok(if !is_served && is_v2_off(client).await { Self::Empty } else { state })
+    }
+
+    /// Whether v2 must be assumed to give another answer. `is_key_in_v3` says that a single key is
+    /// in question, and that v3 has it. v2's auth alone then does not fail the users of v3.
+    #[must_use]
+    pub fn may_differ(self, is_key_in_v3: bool) -> bool {
+        match self {
+            Self::Empty => false,
+            Self::Keys => true,
+            Self::Withheld => !is_key_in_v3,
+        }
+    }
+}
+
+/// Members of 0.6.0 report the keys of a v2 that is off, but refuse to list them.
+async fn is_v2_off(client: &Client) -> bool {
+    let request = FindRequest { v2: true, limit: 1, ..FindRequest::default() };
+    client.find(request).await.is_err_and(|error| error.code() == Some(Code::FailedPrecondition))
+}
