@@ -22,15 +22,16 @@ export const ENCODINGS = {
 } as const;
 export type Encoding = keyof typeof ENCODINGS;
 
+/** `TextDecoder` drops a byte order mark, but does not choose the encoding by it. */
+const MARKS: Record<string, Encoding> = { "255,254": "utf-16le", "254,255": "utf-16be" };
+
 /**
- * Decodes a file. Only UTF-8 and UTF-16 are recognised, with or without a byte order mark: most
- * bytes are valid in several of the older encodings, so a guess would store garbled text.
+ * Decodes a file. Unless an encoding is chosen, it is UTF-8, or UTF-16 if its byte order mark says
+ * so. Most bytes are valid in several encodings, so a guess would store garbled text.
  */
 export function decodeFile(content: Uint8Array, chosen?: Encoding): string {
-  const [first, second] = content;
-  const isLittle = (first === 0xff && second === 0xfe) || second === 0;
-  const isBig = (first === 0xfe && second === 0xff) || first === 0;
-  const text = decode(content, chosen ?? (isLittle ? "utf-16le" : isBig ? "utf-16be" : "utf-8"));
+  const marked = MARKS[content.subarray(0, 2).join()];
+  const text = decode(content, chosen ?? marked ?? "utf-8");
   // No format has zeros. They show that UTF-32 was taken for UTF-16, or that for single bytes.
   if (text !== null && !text.includes("\0")) return text;
   throw chosen

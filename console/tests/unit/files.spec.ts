@@ -51,10 +51,10 @@ for (const format of EXPORT_FORMATS) {
       text.replaceAll("\n", "\r"),
       utf16,
       Buffer.from(utf16).swap16(),
-      utf16.subarray(2),
     ]) {
       expect(await read(saved, format)).toEqual({ "a/b": "é" });
     }
+    await expect(read(utf16.subarray(2), format)).rejects.toThrow("unknownEncoding");
   });
 }
 

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use data_encoding::HEXLOWER;
+use gourl::{Scheme, Url};
 use http::Uri;
 use http::uri::Authority;
 
@@ -26,25 +27,6 @@ pub enum EndpointError {
     /// The URL contains a user, a query or a fragment. Credentials are passed in other ways.
     #[error("endpoint {0:?} must not contain user info, a query or a fragment")]
     Extra(String),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Scheme {
-    Http,
-    Https,
-    Unix,
-    Unixs,
-}
-
-impl Scheme {
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Https => "https",
-            Self::Unix => "unix",
-            Self::Unixs => "unixs",
-        }
-    }
 }
 
 /// The address of a member or proxy.
@@ -64,21 +46,19 @@ impl Endpoint {
     /// Fails if the string is not a valid address.
     pub fn parse(text: &str) -> Result<Self, EndpointError> {
         let text = text.trim();
-        let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
-        let scheme = match scheme.to_ascii_lowercase().as_str() {
-            "http" => Scheme::Http,
-            "https" => Scheme::Https,
-            "unix" => Scheme::Unix,
-            "unixs" => Scheme::Unixs,
-            _ => return Err(EndpointError::Scheme(scheme.to_owned())),
+        let url = Url::split(text);
+        let scheme = match url.scheme() {
+            None => Scheme::Http,
+            Some(name) => Scheme::of(&url).ok_or_else(|| EndpointError::Scheme(name.to_owned()))?,
         };
-        if matches!(scheme, Scheme::Unix | Scheme::Unixs) {
+        let Url { rest, host, path, .. } = url;
+        if scheme.is_unix() {
             return Self::socket(scheme, text, rest);
         }
-        if rest.contains(['@', '?', '#']) {
+        if url.has_extras() {
             return Err(EndpointError::Extra(text.to_owned()));
         }
-        let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+
         // As in Go, a port alone means this machine.
         let is_port = host.strip_prefix(':').is_some_and(|port| port.parse::<u16>().is_ok());
         let host = &if is_port { format!("localhost{host}") } else { host.to_owned() };
@@ -115,7 +95,7 @@ impl Endpoint {
     /// Whether connections to this endpoint use TLS.
     #[must_use]
     pub fn is_tls(&self) -> bool {
-        matches!(self.scheme, Scheme::Https | Scheme::Unixs)
+        self.scheme.is_tls()
     }
 
     /// Returns the URI of a path and query at this endpoint. The path must be escaped.

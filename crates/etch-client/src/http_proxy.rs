@@ -6,6 +6,8 @@
 
 use std::net::IpAddr;
 
+use gourl::Url;
+use http::uri::Authority;
 use http::{HeaderValue, Uri};
 
 use crate::debug::debug_only;
@@ -161,24 +163,22 @@ fn is_within(address: IpAddr, network: IpAddr, bits: u32) -> bool {
     }
 }
 
-fn parse(url: &str) -> Result<Hop, String> {
-    let text = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
-    let bad = || format!("invalid proxy address {url:?}");
-    let uri: Uri = text.parse().map_err(|_| bad())?;
-    if uri.scheme_str() != Some("http") {
+fn parse(text: &str) -> Result<Hop, String> {
+    let bad = || format!("invalid proxy address {text:?}");
+    let url = Url::split(text);
+    if !matches!(url.scheme(), None | Some("http")) || url.host.parse::<Authority>().is_err() {
         return Err(bad());
     }
-    let authority = uri.authority().ok_or_else(bad)?.as_str();
-    let authorization = match authority.rsplit_once('@') {
-        Some((user, _)) => {
-            let (name, password) = user.split_once(':').unwrap_or((user, ""));
+
+    let authorization = match url.credentials() {
+        Some((name, password)) => {
             let plain = |text: &str| crate::escape::unescape(text).ok_or_else(bad);
-            Some(crate::credentials::basic_auth(&plain(name)?, &plain(password)?))
+            let password = plain(password.unwrap_or_default())?;
+            Some(crate::credentials::basic_auth(&plain(name)?, &password))
         }
         None => None,
     };
-    let host = uri.host().ok_or_else(bad)?.to_owned();
-    Ok(Hop { host, port: uri.port_u16().unwrap_or(80), authorization })
+    Ok(Hop { host: url.hostname(), port: url.port_or(80).unwrap_or(80), authorization })
 }
 
 #[cfg(test)]

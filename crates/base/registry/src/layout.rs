@@ -236,11 +236,10 @@ fn of_endpoint(text: &str) -> Option<Record> {
 }
 
 fn of_url(url: &str) -> Option<Record> {
-    let (scheme, rest) = url.split_once("://")?;
-    let authority = rest.split(['/', '?']).next()?;
-    let port = if scheme.ends_with('s') { 443 } else { 80 };
-    let record = of_endpoint(authority).or_else(|| of_endpoint(&format!("{authority}:{port}")))?;
-    Some(Record { tags: vec![scheme.to_owned()], ..record })
+    let url = gourl::Url::split(url);
+    let scheme = url.scheme()?;
+    let port = url.port_or(if scheme.ends_with('s') { 443 } else { 80 })?.into();
+    Some(Record { host: url.hostname(), port, tags: vec![scheme.to_owned()], ..Record::default() })
 }
 
 #[cfg(test)]

@@ -189,7 +189,7 @@ fn advertises(member: &MemberState, endpoint: &str) -> bool {
 
 /// Strips the scheme and trailing slashes, because users may give an endpoint as just `host:port`.
 fn address(url: &str) -> &str {
-    url.split_once("://").map_or(url, |(_, address)| address).trim_end_matches('/')
+    gourl::Url::split(url).rest.trim_end_matches('/')
 }
 
 /// Returns the finding for a cluster that the client cannot examine because no endpoint has a

@@ -175,16 +175,12 @@ impl Members {
 
 /// Returns the URL for an endpoint, which may have been given without a scheme.
 pub(super) fn url(name: &str, is_tls_default: bool) -> String {
-    let has_scheme = name.contains("://");
-    // gRPC also writes sockets as `unix:path`.
-    if let Some((scheme @ ("unix" | "unixs"), path)) = name.trim().split_once(':')
-        && !has_scheme
-        && path.parse::<u16>().is_err()
-    {
-        return format!("{scheme}://{path}");
+    let url = gourl::Url::split(name.trim());
+    match url.scheme() {
+        Some(scheme @ ("unix" | "unixs")) => format!("{scheme}://{}", url.rest),
+        None if is_tls_default => format!("https://{}", url.rest),
+        _ => name.to_owned(),
     }
-    let is_tls = !has_scheme && is_tls_default;
-    if is_tls { format!("https://{}", name.trim()) } else { name.to_owned() }
 }
 
 fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Member>, Error> {

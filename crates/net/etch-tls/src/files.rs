@@ -8,10 +8,10 @@ use std::time::SystemTime;
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::sign::CertifiedKey;
 
 use crate::error::TlsError;
+use crate::key_blocks::{CERTIFICATE, Part, certificates_in, parts, pem_blocks};
 use crate::x509::{Authorities, Certificate, Outline};
 
 /// Reads a whole file. The content of a pipe is remembered, because it can be read only once.
@@ -29,10 +29,6 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 /// Returns all well-formed certificates of a file.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     Ok(certificates_in(&read(path)?))
-}
-
-fn certificates_in(pem: &[u8]) -> Vec<CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(pem).filter_map(Result::ok).collect()
 }
 
 fn parse(all: &[CertificateDer<'_>]) -> Vec<Certificate> {
@@ -53,7 +49,11 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Authorities, TlsError> 
 
 /// Returns the trusted certificates in `pem`, which errors call `path`.
 pub(crate) fn authorities_in(pem: &[u8], path: &Path) -> Result<Authorities, TlsError> {
-    let found = certificates_in(pem);
+    // etcd trusts a certificate under any label, such as `X509 CERTIFICATE`.
+    let blocks = pem_blocks(pem).into_iter();
+    let found =
+        blocks.filter(|(label, der)| label == CERTIFICATE || Certificate::parse(der).is_some());
+    let found: Vec<_> = found.map(|(_, der)| der.into()).collect();
     let trusted = parse(&found);
     match (trusted.len(), found.len() - trusted.len()) {
         (0, 0) => return Err(TlsError::NoAuthority(path.to_owned())),
@@ -105,8 +105,7 @@ pub fn common_name(path: &Path) -> Option<String> {
 
 /// Refuses a half-written file, whose first blocks could be mistaken for the whole file.
 pub(crate) fn check_complete(path: &Path) -> Result<(), TlsError> {
-    let text = String::from_utf8_lossy(&read(path)?).into_owned();
-    if text.matches("-----BEGIN").count() > text.matches("-----END").count() {
+    if parts(&read(path)?).iter().any(|part| matches!(part, Part::Malformed { has_end: false })) {
         return Err(TlsError::Incomplete(path.to_owned()));
     }
     Ok(())

@@ -5,11 +5,9 @@ use std::path::Path;
 
 use crate::error::TlsError;
 use crate::files;
-use crate::key_blocks::pem_blocks;
+use crate::key_blocks::{END, Part, parts};
 use crate::x509::{Certificate, revoked_serials};
 
-const BEGIN: &str = "-----BEGIN ";
-const END: &str = "-----END ";
 /// The length of a full line in a PEM block.
 const PEM_LINE: usize = 64;
 
@@ -49,12 +47,9 @@ impl Revoked {
         let mut revoked = Self::default();
         let rest = revoked.add_der(&files::read(path)?);
 
-        // Files that were joined with `cat` may have byte order marks, and lack line breaks.
-        let text = String::from_utf8_lossy(&rest);
-        let mut parts = text.split(BEGIN);
-        let mut is_complete = parts.next().is_none_or(is_comment);
-        for part in parts {
-            is_complete &= revoked.add_pem(part);
+        let mut is_complete = true;
+        for part in parts(&rest) {
+            is_complete &= revoked.add_pem(&part);
         }
 
         if revoked.0.is_empty() {
@@ -78,15 +73,18 @@ impl Revoked {
         others
     }
 
-    /// Adds the block in the text from one [`BEGIN`] to the next. Returns false if a list may be lost.
-    fn add_pem(&mut self, part: &str) -> bool {
-        let Some((label, der)) = pem_blocks(format!("{BEGIN}{part}").as_bytes()).pop() else {
-            return false;
-        };
-        let is_read = label.ends_with("CERTIFICATE")
-            || label.ends_with("KEY")
-            || (!der.is_empty() && self.add_der(&der).trim_ascii().is_empty());
-        is_read && part.split_once(END).is_some_and(|(_, after)| is_comment(after))
+    /// Adds a part of PEM data. Returns false if a list may be lost.
+    fn add_pem(&mut self, part: &Part) -> bool {
+        match part {
+            // Files that were joined with `cat` may lack line breaks, so a list counts anywhere.
+            Part::Block { label, der, .. } => {
+                label.ends_with("CERTIFICATE")
+                    || label.ends_with("KEY")
+                    || (!der.is_empty() && self.add_der(der).trim_ascii().is_empty())
+            }
+            Part::Malformed { .. } => false,
+            Part::Text(text) => is_comment(text),
+        }
     }
 
     pub(crate) fn contains(&self, Serial { issuer, number }: &Serial) -> bool {

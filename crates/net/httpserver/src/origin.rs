@@ -10,8 +10,8 @@ pub fn is_from_other_origin(parts: &Parts) -> bool {
         return site != "same-origin" && site != "none";
     }
     parts.headers.get(header::ORIGIN).is_some_and(|origin| {
-        let host = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-        host.is_none_or(|(_, host)| !host.eq_ignore_ascii_case(authority_of(parts)))
+        let origin = gourl::Url::split(origin.to_str().unwrap_or_default());
+        origin.scheme().is_none() || !origin.rest.eq_ignore_ascii_case(authority_of(parts))
     })
 }
 

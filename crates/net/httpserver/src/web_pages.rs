@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Once;
 
+use gourl::Url;
 use http::request::Parts;
 use http::{HeaderName, header};
 
@@ -57,7 +58,7 @@ impl WebPages {
 
         // The browser hides the response from the page's developer.
         static WARNING: Once = Once::new();
-        WARNING.call_once(|| tracing::warn!(page = page_of(parts).map(origin_of), "{REFUSAL}"));
+        WARNING.call_once(|| tracing::warn!(page = page_of(parts).map(|it| it.host), "{REFUSAL}"));
         Some(REFUSAL)
     }
 
@@ -80,8 +81,9 @@ impl WebPages {
         };
 
         // `null` is the origin of a sandboxed frame or of a local file.
-        let origin = origin_of(page).to_ascii_lowercase();
-        let Some((scheme, page_authority)) = origin.split_once("://") else { return true };
+        let Some(scheme) = page.scheme() else { return true };
+        let page_authority = &page.host.to_ascii_lowercase();
+        let origin = format!("{scheme}://{page_authority}");
         let page_host = host_name(page_authority).unwrap_or_default();
         if self.origins.contains(&origin) || self.hosts.contains(page_host) {
             return false;
@@ -123,10 +125,10 @@ fn may_be_browser(parts: &Parts) -> bool {
     }
 
     // A program that follows our redirect names our own URL as the referrer.
-    let referrer = page_of(parts).and_then(|page| origin_of(page).split_once("://"));
-    let is_referred = has(header::REFERER)
-        && referrer
-            .is_none_or(|(_, authority)| !authority.eq_ignore_ascii_case(authority_of(parts)));
+    let is_own = |page: Url<'_>| {
+        page.scheme().is_some() && page.host.eq_ignore_ascii_case(authority_of(parts))
+    };
+    let is_referred = has(header::REFERER) && !page_of(parts).is_some_and(is_own);
 
     // The `fetch` of Node.js sends a language and a mode. A browser sends the site with the mode.
     let has_language = has(header::ACCEPT_LANGUAGE) && !has(FETCH_MODE);
@@ -138,14 +140,9 @@ fn may_be_browser(parts: &Parts) -> bool {
     is_referred || has(FETCH_SITE) || has_language || has_engine
 }
 
-fn page_of(parts: &Parts) -> Option<&str> {
+fn page_of(parts: &Parts) -> Option<Url<'_>> {
     let url = parts.headers.get(header::ORIGIN).or_else(|| parts.headers.get(header::REFERER))?;
-    Some(url.to_str().unwrap_or_default())
-}
-
-/// Removes the path from a URL.
-fn origin_of(url: &str) -> &str {
-    url.match_indices('/').nth(2).map_or(url, |(path_start, _)| &url[..path_start])
+    Some(Url::split(url.to_str().unwrap_or_default()))
 }
 
 /// Browsers resolve `localhost` and the names under it themselves.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use gourl::{Scheme, Url};
 use http::{HeaderValue, Request, Response, header};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
@@ -74,20 +75,7 @@ pub fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     socket2::SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
-/// The scheme of a peer URL.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scheme {
-    /// TCP.
-    Http,
-    /// TCP with TLS.
-    Https,
-    /// A unix socket; the rest of the URL is its path.
-    Unix,
-    /// A unix socket with TLS.
-    Unixs,
-}
-
-/// A parsed peer URL.
+/// Where a member's URL leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerUrl {
     scheme: Scheme,
@@ -95,26 +83,18 @@ pub struct PeerUrl {
 }
 
 impl PeerUrl {
-    /// Parses `scheme://address`; `None` when it is not a peer URL.
+    /// Reads a stored URL; `None` if it cannot be dialled. New URLs are checked by
+    /// [`gourl::EndpointUrl`], but stored ones may lack the port or end with a slash.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let (scheme, rest) = text.trim().split_once("://")?;
-        let scheme = match scheme {
-            "http" => Scheme::Http,
-            "https" => Scheme::Https,
-            "unix" => Scheme::Unix,
-            "unixs" => Scheme::Unixs,
-            _ => return None,
-        };
-        let address = match scheme {
-            Scheme::Http | Scheme::Https => rest.trim_end_matches('/'),
-            Scheme::Unix | Scheme::Unixs => rest,
-        };
-        let unix = matches!(scheme, Scheme::Unix | Scheme::Unixs);
-        let printable = address.bytes().all(|byte| byte.is_ascii_graphic());
-        let plain_host = !address.contains(['/', '?', '#', '@']);
-        (!address.is_empty() && printable && (unix || plain_host))
-            .then(|| Self { scheme, address: address.to_owned() })
+        let url = Url::split(text.trim());
+        let scheme = Scheme::of(&url)?;
+        let path = if scheme.is_unix() { url.path } else { url.path.trim_end_matches('/') };
+        let address = format!("{}{path}", url.host);
+
+        let is_printable = address.bytes().all(|byte| byte.is_ascii_graphic());
+        let is_valid = !address.is_empty() && is_printable && (scheme.is_unix() || path.is_empty());
+        is_valid.then_some(Self { scheme, address })
     }
 
     /// Returns the scheme of the URL.
@@ -150,8 +130,7 @@ impl PeerUrl {
 
     /// Returns `host:port`, with the default port of the scheme if the URL has none.
     fn socket_address(&self) -> String {
-        let behind_bracket = self.address.rsplit(']').next().unwrap_or_default();
-        if behind_bracket.contains(':') {
+        if Url::split(&self.address).port().is_some() {
             return self.address.clone();
         }
         let port = if self.scheme == Scheme::Https { 443 } else { 80 };
@@ -170,13 +149,7 @@ impl PeerUrl {
 
 impl std::fmt::Display for PeerUrl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let scheme = match self.scheme {
-            Scheme::Http => "http",
-            Scheme::Https => "https",
-            Scheme::Unix => "unix",
-            Scheme::Unixs => "unixs",
-        };
-        write!(f, "{scheme}://{}", self.address)
+        write!(f, "{}://{}", self.scheme.as_str(), self.address)
     }
 }
 
@@ -301,6 +274,7 @@ mod tests {
             ("http://127.0.0.1:2380/", "http://127.0.0.1:2380", "127.0.0.1:2380"),
             ("http://[::1]:2380", "http://[::1]:2380", "[::1]:2380"),
             ("http://[::1]", "http://[::1]", "[::1]:80"),
+            ("HTTP://u@host:1?x", "http://host:1", "host:1"),
             ("https://host", "https://host", "host:443"),
         ] {
             let url = PeerUrl::parse(text).unwrap();
@@ -311,6 +285,7 @@ mod tests {
         assert_eq!(secure.without_tls().to_string(), "http://host:443");
         let unix = PeerUrl::parse("unix:///tmp/a/b").unwrap();
         assert_eq!((unix.scheme(), unix.address()), (Scheme::Unix, "/tmp/a/b"));
+        assert_eq!(PeerUrl::parse("unix:/tmp/a/b"), Some(unix));
         for bad in ["", "http://", "ftp://a:1", "127.0.0.1:1", "http://a b:1", "http://a:1/x"] {
             assert_eq!(PeerUrl::parse(bad), None, "{bad:?}");
         }

@@ -44,8 +44,9 @@ pub use api::{
     SnapshotWriter, StepError,
 };
 pub use call_pool::CallPool;
-pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, Scheme, set_socket_options};
+pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, set_socket_options};
 pub use failure::Failure;
+pub use gourl::Scheme;
 pub use recent_warnings::RecentWarnings;
 pub use server::{Handshake, PeerListener};
 pub use timed_io::TimedIo;

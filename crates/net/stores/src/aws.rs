@@ -50,7 +50,10 @@ impl Settings {
     pub(crate) fn current() -> Result<Self, String> {
         Self::read(Machine {
             variable: &|name| std::env::var_os(name),
-            file: &|path| std::fs::read_to_string(path),
+            file: &|path| {
+                let bytes = std::fs::read(path)?;
+                Ok(textfile::decode(&bytes).map_err(std::io::Error::other)?.into_owned())
+            },
         })
     }
 
@@ -118,7 +121,7 @@ fn endpoint(sources: &Sources<'_>) -> Result<Option<String>, String> {
 }
 
 fn check_url(what: &str, url: &str) -> Result<(), String> {
-    if !url.starts_with("http://") && !url.starts_with("https://") {
+    if !matches!(gourl::Url::split(url).scheme(), Some("http" | "https")) {
         return Err(format!("{what} {url:?} must begin with https:// or http://"));
     }
 

@@ -210,10 +210,10 @@ fn build_client(
     let invalid = |error: object_store::Error| failed("configure the S3 client", &error);
     // An endpoint uses plain HTTP only if its URL says so.
     let mut options = ClientOptions::new().with_allow_http(true).with_timeout_disabled();
-    for ca in Certificate::from_pem_bundle(settings.ca_bundle.unwrap_or_default().as_bytes())
-        .map_err(invalid)?
-    {
-        options = options.with_root_certificate(ca);
+    if let Some(bundle) = &settings.ca_bundle {
+        for ca in tls::certificates_in(bundle.as_bytes()) {
+            options = options.with_root_certificate(Certificate::from_der(&ca).map_err(invalid)?);
+        }
     }
     let backoff = BackoffConfig {
         init_backoff: Duration::from_millis(20),

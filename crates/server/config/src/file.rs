@@ -60,7 +60,7 @@ pub(crate) fn read_bytes(path: &str) -> Result<Vec<u8>, String> {
 
 /// Whether a file has lines of `NAME=value`, rather than YAML or JSON.
 pub(crate) fn has_variables(bytes: &[u8]) -> bool {
-    variables::is_used_in(&decode(bytes))
+    decode(bytes).is_ok_and(|text| variables::is_used_in(&text))
 }
 
 /// Whether a value seems to come from a template that was not rendered.
@@ -73,13 +73,15 @@ pub(crate) fn is_placeholder(value: &str) -> bool {
 /// # Errors
 /// The number of a line, and what is wrong with it.
 pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, LineError> {
-    let text = decode(bytes);
-    if let Some(at) = text.lines().position(|line| line.contains('\0')) {
-        return Err((at + 1, "this is not text; save the file as UTF-8".to_owned()));
-    }
+    let text = decode(bytes)?;
     let is_yaml = !variables::is_used_in(&text);
-    let settings =
-        if is_yaml { yaml::settings(&text, notes)? } else { variables::settings(&text)? };
+    let settings = if is_yaml {
+        // Unlike a shell, YAML allows no invalid bytes in comments.
+        textfile::decode(bytes).map_err(not_text)?;
+        yaml::settings(&text, notes)?
+    } else {
+        variables::settings(&text)?
+    };
     let mut last: Vec<(&'static Flag, Setting)> = Vec::new();
     for setting in settings {
         let Setting { line, key, value } = &setting;
@@ -124,7 +126,7 @@ pub fn parse(bytes: &[u8], notes: &mut Vec<Note>) -> Result<Flags, LineError> {
 
 /// Returns the lines of a file that set the flags which `message` names, in ascending order.
 pub(crate) fn lines_named_in(bytes: &[u8], message: &str) -> Vec<usize> {
-    let text = decode(bytes);
+    let text = decode(bytes).unwrap_or_default();
     let is_yaml = !variables::is_used_in(&text);
     let settings =
         if is_yaml { yaml::settings(&text, &mut Vec::new()) } else { variables::settings(&text) };
@@ -166,20 +168,14 @@ pub(crate) fn check(flag: &Flag, key: &str, value: &str) -> Result<(), String> {
     Err(format!("invalid value {:?} for {key}: {why}", flag.loggable(value)))
 }
 
-/// Decodes UTF-8 or UTF-16, with the line ends of any system.
-#[must_use]
-pub fn decode(bytes: &[u8]) -> String {
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    let text = match bytes {
-        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    };
+/// Decodes a file. Invalid bytes are left for [`check`] to refuse.
+fn decode(bytes: &[u8]) -> Result<String, LineError> {
     // Text copied from a web page may contain non-breaking spaces.
-    let text = text.trim_start_matches('\u{feff}').replace('\u{a0}', " ");
-    text.replace("\r\n", "\n").replace('\r', "\n")
+    Ok(textfile::decode_commented(bytes).map_err(not_text)?.replace('\u{a0}', " "))
+}
+
+fn not_text(error: textfile::NotText) -> LineError {
+    (error.0.line, error.to_string())
 }
 
 #[cfg(test)]

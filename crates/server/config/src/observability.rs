@@ -59,8 +59,12 @@ pub(crate) fn tracing(flags: &Flags, settings: &Settings) -> Result<Option<Traci
 }
 
 fn collector_address(text: &str) -> Result<String, String> {
-    let address =
-        ["http://", "dns:///"].iter().find_map(|it| text.strip_prefix(it)).unwrap_or(text);
+    let url = gourl::Url::split(text);
+    let address = match url.scheme() {
+        Some("http") => url.rest,
+        Some("dns") if url.host.is_empty() => url.path.trim_start_matches('/'),
+        _ => text,
+    };
     let is_host =
         |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c));
     match address.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>())) {

@@ -27,7 +27,7 @@ pub(crate) fn parse(list: &str) -> Result<Option<BTreeSet<String>>, UrlError> {
 
 /// Reads an origin as the address bar shows it: without a port, and perhaps with a slash.
 fn with_default_port(text: &str) -> Option<EndpointUrl> {
-    let port = if text.to_ascii_lowercase().starts_with("https:") { 443 } else { 80 };
+    let port = if gourl::Url::split(text).scheme() == Some("https") { 443 } else { 80 };
     let url = EndpointUrl::parse(&format!("{}:{port}", text.trim_end_matches('/'))).ok();
     url.filter(|url| !url.host().is_empty())
 }

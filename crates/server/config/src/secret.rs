@@ -11,11 +11,11 @@ const PASSWORD_BYTES: RangeInclusive<usize> = 1..=72;
 /// Reads and decodes the first 64 KiB of a file.
 ///
 /// # Errors
-/// The file cannot be read.
+/// The file cannot be read, or is not text.
 pub fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)?.take(FILE_MAX_BYTES).read_to_end(&mut bytes)?;
-    Ok(crate::file::decode(&bytes))
+    Ok(textfile::decode(&bytes).map_err(io::Error::other)?.into_owned())
 }
 
 /// Returns the password in a file's text.
@@ -35,8 +35,7 @@ pub fn line(text: &str, bytes: RangeInclusive<usize>) -> Result<String, String> 
     if line != line.trim() {
         return Err("remove the whitespace before or after the text".to_owned());
     }
-    let is_text = !line.contains(|it: char| it.is_control() || it == char::REPLACEMENT_CHARACTER);
-    if is_text && bytes.contains(&line.len()) {
+    if !line.contains(char::is_control) && bytes.contains(&line.len()) {
         return Ok(line.to_owned());
     }
     Err(format!("expected one line of text with {} to {} bytes", bytes.start(), bytes.end()))

@@ -76,7 +76,7 @@ impl FromStr for Identities {
 
     /// Parses a key file. The input is secret, so the error message never quotes it.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+        let lines = (1..).zip(text.lines().map(str::trim));
         let keys = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
 
         let key = |(number, line): (u32, &str)| {
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn decryption_fails_with_the_wrong_key_or_a_modified_file() {
         let identities: Identities =
-            format!("\u{feff}# note\r\n{OTHER_SECRET}\r\n {SECRET}").parse().unwrap();
+            format!("# note\r\n{OTHER_SECRET}\r\n {SECRET}").parse().unwrap();
         let other: Identities = OTHER_SECRET.parse().unwrap();
         for length in [0, 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 1] {
             let plain = vec![7; length];

@@ -115,9 +115,8 @@ impl Label {
     /// from one of the member's peer URLs, without the scheme.
     #[must_use]
     pub fn address(peer_url: &str, client_urls: &[String]) -> u64 {
-        let add = |hash, url: &str| {
-            crc32c::crc32c_append(hash, url.rsplit("://").next().unwrap_or(url).as_bytes())
-        };
+        let add =
+            |hash, url: &str| crc32c::crc32c_append(hash, gourl::Url::split(url).rest.as_bytes());
 
         // Single members on different machines often share a default peer URL. Their client URL is
         // added to tell them apart.

@@ -22,31 +22,34 @@ impl FromStr for Location {
     type Err = &'static str;
 
     /// The text after the scheme is taken literally: `%` escapes nothing.
-    fn from_str(url: &str) -> Result<Self, Self::Err> {
-        if url.contains(['?', '#']) || url.contains(char::is_control) {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let url = gourl::Url::split(text);
+        if url.query.or(url.fragment).is_some() || text.contains(char::is_control) {
             return Err(
                 "the URL takes no parameters; select the server with AWS_ENDPOINT_URL and AWS_REGION",
             );
         }
 
-        if let Some(path) = url.strip_prefix("file://") {
-            if !path.starts_with('/') {
+        if url.scheme() == Some("file") {
+            if !url.rest.starts_with('/') {
                 return Err("the directory must be absolute, as in file:///var/backups/etcd");
             }
-            return Ok(Self::Directory(path.into()));
+            return Ok(Self::Directory(url.rest.into()));
         }
 
-        let rest = url.strip_prefix("s3://").ok_or("expected file:///DIR or s3://BUCKET/PREFIX")?;
-        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        if url.scheme() != Some("s3") {
+            return Err("expected file:///DIR or s3://BUCKET/PREFIX");
+        }
+        let bucket = url.host;
         let is_name = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
-        if bucket.is_empty() || !bucket.chars().all(is_name) {
+        if url.user.is_some() || bucket.is_empty() || !bucket.chars().all(is_name) {
             return Err(
                 "s3:// must be followed by a bucket name; set the server in AWS_ENDPOINT_URL, and \
                 the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
             );
         }
 
-        let prefix = prefix.trim_matches('/');
+        let prefix = url.path.trim_matches('/');
         if !prefix.is_empty() && prefix.split('/').any(|name| matches!(name, "" | "." | "..")) {
             return Err("the prefix must not contain //, /./ or /../");
         }

@@ -68,19 +68,16 @@ impl Backend {
     /// # Errors
     /// The URI is malformed, or its backend is not etcd.
     pub fn parse(uri: &str) -> Result<Self, UriError> {
-        let (scheme, rest) = uri.split_once("://").ok_or(UriError::Syntax)?;
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        if host.contains('@') {
-            return Err(UriError::Syntax);
-        }
-        let path = path.trim_end_matches('/');
+        let url = gourl::Url::split(uri);
+        let scheme = url.scheme().filter(|_| url.user.is_none()).ok_or(UriError::Syntax)?;
+        let query = url.query.unwrap_or_default();
+        let path = url.path.strip_prefix('/').unwrap_or_default().trim_end_matches('/');
         if !path.is_empty() && !is_path(path) {
             return Err(UriError::Path);
         }
         let prefix = if path.is_empty() { String::new() } else { format!("/{path}") };
         let key = |prefix, zone| skydns::check_name(zone).map(|()| skydns::key(prefix, zone));
-        let (kind, store, root) = match scheme.to_ascii_lowercase().as_str() {
+        let (kind, store, root) = match scheme {
             "etcd" => (Kind::Etcd, Store::Both, prefix),
             "etcd2" => (Kind::Etcd, Store::V3, prefix),
             "etcd-legacy" => (Kind::Etcd, Store::V2, prefix),
@@ -93,10 +90,10 @@ impl Backend {
             }
             _ => return Err(UriError::Backend(scheme.to_owned())),
         };
-        let endpoint = match host {
+        let endpoint = match url.host {
             "" => None,
-            _ if host.ends_with(']') || !host.contains(':') => Some(format!("{host}:{PORT}")),
-            _ => Some(host.to_owned()),
+            host if url.port().is_none() => Some(format!("{host}:{PORT}")),
+            host => Some(host.to_owned()),
         };
         Ok(Self { endpoint, root, store, kind })
     }

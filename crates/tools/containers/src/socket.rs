@@ -24,7 +24,8 @@ impl Socket {
     /// Reads `unix://PATH`, `tcp://HOST:PORT`, or a path. Returns `None` for anything else.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        match text.split_once("://").unwrap_or(("unix", text)) {
+        let url = gourl::Url::split(text);
+        match (url.scheme().unwrap_or("unix"), url.rest) {
             (_, "") => None,
             ("unix", path) => Some(Self::Unix(path.into())),
             ("tcp", address) => {

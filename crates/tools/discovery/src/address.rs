@@ -60,13 +60,11 @@ async fn first_route(urls: Vec<String>) -> Result<Option<OwnAddress>, String> {
 
 /// The host of an endpoint or URL, with any port; `None` for a unix socket.
 fn address_of(url: &str) -> Option<Address> {
-    if url.starts_with("unix:") || url.starts_with("unixs:") {
+    let url = gourl::Url::split(url);
+    if matches!(url.scheme(), Some("unix" | "unixs")) {
         return None;
     }
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    let authority = rest.split('/').next()?;
-    let with_port = || Address::parse_authority(&format!("{authority}:80"));
-    Address::parse_authority(authority).or_else(|_| with_port()).ok()
+    Some(Address { host: url.hostname(), port: url.port_or(80)? })
 }
 
 fn is_local(ip: IpAddr) -> bool {

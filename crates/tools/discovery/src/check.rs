@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gonet::Address;
+use gourl::Url;
 use tls::ClientSettings;
 
 use network::{Protocol, Target};
@@ -104,11 +105,17 @@ pub(crate) fn one_line(text: &str) -> String {
 }
 
 fn target(text: &str, settings: &ClientSettings) -> Result<Target, CheckSyntaxError> {
-    let (scheme, rest) = match text.split_once("://") {
-        _ if text.starts_with('/') => ("http", text),
-        parts => parts.unwrap_or((text, "")),
+    // A check is a URL, only its path, or only its scheme.
+    let url = Url::split(text);
+    let (scheme, url) = match url.scheme() {
+        Some(scheme) => (scheme, &url),
+        None if text.starts_with('/') => ("http", &url),
+        None => (text, &Url::default()),
     };
-    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let path = url.rest.strip_prefix(url.host).filter(|_| url.user.is_none());
+    let path = path.filter(|it| it.is_empty() || !url.path.is_empty());
+    let path = path.ok_or(CheckSyntaxError::Url)?;
+
     let protocol = match scheme {
         "tcp" if path.is_empty() => Protocol::Tcp,
         "tcp" => return Err(CheckSyntaxError::Url),
@@ -117,7 +124,7 @@ fn target(text: &str, settings: &ClientSettings) -> Result<Target, CheckSyntaxEr
         "grpc" | "grpcs" => Protocol::Grpc(path.trim_start_matches('/').to_owned()),
         _ => return Err(CheckSyntaxError::Kind),
     };
-    let (host, port) = host_and_port(authority).ok_or(CheckSyntaxError::Url)?;
+    let (host, port) = host_and_port(url).ok_or(CheckSyntaxError::Url)?;
     // As in any URL, a host without a port has the port of the scheme.
     let port = port.or(match scheme {
         "http" if host.is_some() => Some(80),
@@ -133,17 +140,17 @@ fn target(text: &str, settings: &ClientSettings) -> Result<Target, CheckSyntaxEr
     Ok(Target { protocol, host, port, tls })
 }
 
-fn host_and_port(authority: &str) -> Option<(Option<String>, Option<u16>)> {
-    let (host, port) = match authority.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => {
-            (host, Some(port.parse().ok().filter(|port| *port != 0)?))
-        }
-        _ => (authority, None),
+fn host_and_port(url: &Url<'_>) -> Option<(Option<String>, Option<u16>)> {
+    let port = match url.port() {
+        Some(port) => Some(port.parse().ok().filter(|port| *port != 0)?),
+        None => None,
     };
-    let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(inner) => Some(inner.parse::<std::net::Ipv6Addr>().ok()?.to_string()),
-        None if host.is_empty() => None,
-        None => Some(skydns::check_name(host).ok().map(|()| host.to_owned())?),
+    let host = match url.hostname() {
+        host if url.host.starts_with('[') => {
+            Some(host.parse::<std::net::Ipv6Addr>().ok()?.to_string())
+        }
+        host if host.is_empty() => None,
+        host => Some(skydns::check_name(&host).is_ok().then_some(host)?),
     };
     Some((host, port))
 }

@@ -58,13 +58,12 @@ pub struct Template {
 }
 
 impl Template {
-    /// Parses a template of at most 4 MiB. `name` appears in errors. A byte-order mark at the
-    /// start is dropped.
+    /// Parses a template of at most 4 MiB. `name` appears in errors.
     ///
     /// # Errors
     /// The syntax is wrong, or the template names a function or a variable that does not exist.
     pub fn parse(name: &str, text: &[u8], dialect: Dialect) -> Result<Self, Error> {
-        let tree = Tree::parse(name, text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text), dialect)?;
+        let tree = Tree::parse(name, text, dialect)?;
         Ok(Self { tree, steps_max: limits::STEPS_MAX })
     }
 

@@ -42,9 +42,6 @@ impl Tree {
             let reason = format!("the template is larger than {} MiB", SOURCE_MAX_BYTES >> 20);
             return Err(Error::new(name, &[], &reason));
         }
-        if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
-            return Err(Error::new(name, &[], "the template is in UTF-16; save it as UTF-8"));
-        }
         let mut tree = Self {
             name: name.to_owned(),
             source: Bytes::copy_from_slice(text),

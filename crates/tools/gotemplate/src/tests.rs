@@ -111,7 +111,7 @@ fn errors_name_line_and_column() {
         ("\n{{ /* c */ }}", "t:2:3: a comment must begin with {{/* or {{- /*"),
         ("\n{{len (ls \"/\"}}", "t:2:6: unclosed left paren"),
         ("\n{{getv “/a”}}", "t:2:7: bad character U+201C '“'"),
-        ("\u{feff}{{1x}}", "t:1:3: unexpected \"x\" in operand"),
+        ("{{1x}}", "t:1:3: unexpected \"x\" in operand"),
         (
             "{{define \"d\"}}\n{{.x.y}}{{end}}{{template \"d\" 1}}",
             "t:2:4: executing \"d\" at <.x.y>: can't evaluate field x in type int",
@@ -128,7 +128,6 @@ fn errors_name_line_and_column() {
 #[test]
 fn non_utf8_bytes_and_line_endings_are_rendered_unchanged() {
     let rows: &[(&[u8], &[u8])] = &[
-        (b"\xef\xbb\xbfa\xef\xbb\xbf", b"a\xef\xbb\xbf"),
         (b"a\r\n{{if\r\ntrue\r\n-}}\r\nb\r\n{{end}}\r\n{{`c\r\n`}}", b"a\r\nb\r\n\r\nc\n"),
         (b"# Gr\xfc\xdfe {{/* \xff */}}{{\"\xe9\\xff\"}}{{`\xe9`}}", b"# Gr\xfc\xdfe \xe9\xff\xe9"),
         (b"{{getv \"/raw\"}}", b"caf\xe9 \xff\0"),
@@ -147,8 +146,6 @@ fn non_utf8_bytes_and_line_endings_are_rendered_unchanged() {
         {{json "{\"a\":\"\xe9\"}"}} ✗ JSON must be UTF-8, and byte 6 is not
         "#,
     );
-    let refusal = "template: t:1:0: the template is in UTF-16; save it as UTF-8";
-    assert_eq!(render(Confd, b"\xff\xfe{\0{\0"), Err(refusal.to_owned()));
 }
 
 #[test]

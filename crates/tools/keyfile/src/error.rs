@@ -3,31 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::{BYTES_MAX, DEPTH_MAX, KEYS_MAX};
-
-/// A position in a file. Both numbers start at 1; columns count characters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
-    /// The line.
-    pub line: usize,
-    /// The column.
-    pub column: usize,
-}
-
-impl Position {
-    pub(crate) const START: Self = Self { line: 1, column: 1 };
-
-    /// Returns the position after `text`, which begins at this position.
-    pub(crate) fn after(self, text: &str) -> Self {
-        match text.rsplit_once('\n') {
-            Some((_, last_line)) => Self {
-                line: self.line + text.matches('\n').count(),
-                column: 1 + last_line.chars().count(),
-            },
-            None => Self { column: self.column + text.chars().count(), ..self },
-        }
-    }
-}
+use crate::{BYTES_MAX, DEPTH_MAX, KEYS_MAX, Position};
 
 /// The part of a source that an entry or a problem comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,6 +117,22 @@ pub enum Problem {
 impl Problem {
     pub(crate) fn at(self, position: Position) -> Error {
         Error { location: Location::At(position), problem: self }
+    }
+}
+
+impl From<yamltree::Error> for Error {
+    fn from((position, problem): yamltree::Error) -> Self {
+        let problem = match problem {
+            yamltree::Problem::Syntax(why) => Problem::BadYaml(why),
+            yamltree::Problem::BadBase64 => Problem::BadBase64,
+            yamltree::Problem::NestedName => Problem::NestedName,
+            yamltree::Problem::TooDeep => Problem::TooDeep,
+            yamltree::Problem::TooLarge => Problem::TooLarge,
+            yamltree::Problem::RepeatedName(name) => Problem::RepeatedKey(name),
+            yamltree::Problem::UnknownTag => Problem::UnknownTag,
+            yamltree::Problem::OddIndentation => Problem::OddIndentation,
+        };
+        problem.at(position)
     }
 }
 

@@ -4,9 +4,9 @@
 use std::rc::Rc;
 
 use serde::de::IgnoredAny;
+use yamltree::{Builder, Content, Field, Node};
 
-use crate::tree::{Builder, Content, Field, Node};
-use crate::{DEPTH_MAX, Error, Position, Problem};
+use crate::{DEPTH_MAX, Error, LIMITS, Position, Problem};
 
 /// In valid JSON, commas and colons carry no more information than white space.
 const SEPARATORS: [char; 5] = [' ', '\t', '\n', ',', ':'];
@@ -26,7 +26,7 @@ pub(crate) fn check(text: &str) -> Result<(), Error> {
 
 pub(crate) fn parse(text: &str) -> Result<Rc<Node>, Error> {
     check(text)?;
-    Reader { rest: text, position: Position::START, builder: Builder::default() }.node(0)
+    Reader { rest: text, position: Position::START, builder: Builder::new(LIMITS) }.node(0)
 }
 
 /// A position in a text that is known to be valid JSON.
@@ -49,7 +49,12 @@ impl<'a> Reader<'a> {
                 while !self.is_at_end() {
                     let (name, position) = self.token();
                     let name = string(name, position)?;
-                    fields.push(Field { name, position, value: self.node(depth + 1)? });
+                    fields.push(Field {
+                        name,
+                        position,
+                        value: self.node(depth + 1)?,
+                        is_merge: false,
+                    });
                 }
                 Content::Map(fields)
             }
@@ -60,11 +65,11 @@ impl<'a> Reader<'a> {
                 }
                 Content::List(items)
             }
-            "null" => Content::Text(String::new()),
+            "null" => Content::Null,
             _ if token.starts_with('"') => Content::Text(string(token, position)?),
             number_or_boolean => Content::Text(number_or_boolean.to_owned()),
         };
-        self.builder.node(position, content)
+        Ok(self.builder.node(position, content)?)
     }
 
     /// Whether the current object or array ends here. If so, moves past its bracket.

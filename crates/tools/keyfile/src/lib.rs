@@ -2,14 +2,14 @@
 //! directories.
 //!
 //! Owns:       the formats of `etcdctl export`, `diff` and `apply`.
-//! Uses:       `saphyr-parser` and `serde_json` for syntax; the file system, to read a directory.
+//! Uses:       `yamltree` and `serde_json` for syntax; the file system, to read a directory.
 //! Never:      sends requests, prints, or puts a value into an error message.
 //! Invariants: what [`Export`] writes, [`parse`] reads back byte for byte. A source is read
 //!             completely or not at all. The console reads `tests/vectors.json` to the same keys.
 //! Source:     docs/format/key-files.md.
 //!
 //! Reading order: `contents` (the result), `export`, `name`; then the stages of reading a file:
-//! `text`, `yaml` or `json`, `tree`, and `flatten` or `listing`; then `directory`.
+//! `yamltree` or `json`, and `flatten` or `listing`; then `directory`.
 
 mod contents;
 mod directory;
@@ -19,24 +19,25 @@ mod flatten;
 mod json;
 mod listing;
 mod name;
-mod text;
-mod tree;
-mod yaml;
 
 pub use contents::{Contents, Entry, Naming};
 pub use directory::read_directory;
-pub use error::{Error, Location, Position, Problem};
+pub use error::{Error, Location, Problem};
 pub use export::Export;
+pub use textfile::Position;
 
 use contents::Collector;
-use tree::Content;
+use yamltree::{Content, Limits, Stream};
 
 /// Maximum size of a file in bytes, and of its names and values with all aliases expanded.
 pub const BYTES_MAX: usize = 1 << 30;
 /// Maximum number of keys in a file or directory.
 pub const KEYS_MAX: usize = 2_000_000;
 /// Maximum nesting of maps, lists or directories. It keeps the recursion within the stack.
-pub const DEPTH_MAX: usize = 100;
+pub const DEPTH_MAX: usize = yamltree::DEPTH_MAX;
+
+/// A listing has up to seven nodes for each key.
+const LIMITS: Limits = Limits { nodes: 8 * KEYS_MAX, bytes: BYTES_MAX, is_lossless: true };
 
 /// The syntax of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +56,7 @@ pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result
     if bytes.len() > BYTES_MAX {
         return Err(Problem::TooLarge.into());
     }
-    let text = text::decode(bytes)?;
+    let text = textfile::decode(bytes).map_err(|error| Problem::UnknownEncoding.at(error.0))?;
 
     let has_bracket = text.trim_start().starts_with(['{', '[']);
     let is_json = match format {
@@ -64,7 +65,12 @@ pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result
         Some(Format::Yaml) => has_bracket && json::check(&text).is_ok(),
         None => has_bracket,
     };
-    let documents = if is_json { vec![json::parse(&text)?] } else { yaml::parse(&text)? };
+    let documents = if is_json {
+        vec![json::parse(&text)?]
+    } else {
+        let Stream { documents, error } = yamltree::parse(&text, LIMITS);
+        error.map_or(Ok(documents), Err)?
+    };
 
     // A failed command before a pipe or a redirection leaves such a file.
     if documents.is_empty() {
@@ -78,8 +84,8 @@ pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result
             Content::Map(_) if listing::is_range_response(&document) => {
                 listing::add_range_response(&document, &mut collector)?;
             }
-            Content::Map(fields) => flatten::add_fields(fields, &mut collector)?,
-            Content::Text(_) | Content::Binary(_) => {
+            Content::Map(_) => flatten::add_fields(&document, &mut collector)?,
+            Content::Null | Content::Text(_) | Content::Binary(_) => {
                 return Err(Problem::NoObject.at(document.position));
             }
         }

@@ -3,9 +3,10 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use yamltree::{Content, Node};
 
 use crate::contents::{Collector, NameKind};
-use crate::tree::{Content, Node};
+use crate::flatten::base64;
 use crate::{Error, Location, Problem};
 
 /// The fields of a response that has no keys.
@@ -13,13 +14,16 @@ const EMPTY_RESPONSE_FIELDS: [&str; 3] = ["header", "count", "more"];
 
 /// Whether a document is the output of `get -w json`, and not settings with a field `header`.
 pub(crate) fn is_range_response(document: &Node) -> bool {
-    let (Content::Map(fields), Some(header)) = (&document.content, document.field("header")) else {
+    let Some(header) = document.field("header") else {
         return false;
     };
 
     let has_pairs = matches!(header.content, Content::Map(_)) && pairs(document).is_some();
     let is_empty_response = header.field("cluster_id").is_some()
-        && fields.iter().all(|field| EMPTY_RESPONSE_FIELDS.contains(&field.name.as_str()));
+        && document
+            .fields()
+            .iter()
+            .all(|field| EMPTY_RESPONSE_FIELDS.contains(&field.name.as_str()));
     has_pairs || is_empty_response
 }
 
@@ -51,7 +55,7 @@ pub(crate) fn add_range_response(
     }
 
     for pair in pairs {
-        let key = pair.field("key").ok_or_else(|| Problem::NoObject.at(pair.position))?.base64()?;
+        let key = base64(pair.field("key").ok_or_else(|| Problem::NoObject.at(pair.position))?)?;
         let value = decode(pair.field("value"))?;
 
         // Without its lease, a lock or a registration would stay for ever.
@@ -98,5 +102,5 @@ pub(crate) fn add_consul(entries: &[Rc<Node>], collector: &mut Collector<'_>) ->
 
 /// Both tools omit an empty value.
 fn decode(value: Option<&Node>) -> Result<Bytes, Error> {
-    value.map_or(Ok(Bytes::new()), Node::base64)
+    value.map_or(Ok(Bytes::new()), base64)
 }

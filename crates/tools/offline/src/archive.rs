@@ -209,7 +209,8 @@ impl Archive {
 
 fn read_identities(path: &Path) -> Result<Identities, Stop> {
     let bytes = std::fs::read(path).map_err(|error| datadir::reason_of(&error));
+    // A key with an invalid byte fails its checksum.
     bytes
-        .and_then(|bytes| config::file::decode(&bytes).parse())
+        .and_then(|bytes| textfile::decode_commented(&bytes).map_err(|it| it.to_string())?.parse())
         .map_err(|why| failed(format_args!("read {}: {why}", path.display())))
 }

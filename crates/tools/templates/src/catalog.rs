@@ -186,7 +186,9 @@ fn plan(resource: Resource) -> Result<Arc<Plan>, String> {
             _ => format!("Unable to process template {path}, {}", io_text(&error)),
         })?;
     let name = resource.src.file_name().unwrap_or_default().to_string_lossy();
-    let template = Template::parse(&name, &text, resource.dialect)
+    let text = textfile::undecoded(&text)
+        .map_err(|error| format!("Unable to process template {path}, {error}"))?;
+    let template = Template::parse(&name, text, resource.dialect)
         .map_err(|error| format!("Unable to process template {path}, {error}"))?;
     Ok(Arc::new(Plan { resource, template }))
 }

@@ -1,15 +1,19 @@
-//! Reads the fields of a TOML file as leniently as confd does, and reports the position of each
-//! error.
+//! Reads the fields of a TOML file, and reports the position of each error.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use textfile::Position;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 /// Maximum size of confd.toml and of a resource.
 pub(crate) const TOML_MAX_BYTES: u64 = 1 << 20;
+
+/// Fields that only describe a file.
+const DESCRIPTIONS: [&str; 6] = ["name", "title", "description", "comment", "author", "version"];
 
 /// Reads a hand-written file.
 pub(crate) fn read_text(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
@@ -19,23 +23,18 @@ pub(crate) fn read_text(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(max_bytes + 1).read_to_end(&mut bytes)?;
-    match bytes[..] {
-        _ if bytes.len() as u64 > max_bytes => {
-            Err(io::Error::other(format!("it is larger than {} MiB", max_bytes >> 20)))
-        }
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, _, 0, ..] | [0, _, 0, _, ..] => {
-            Err(io::Error::other("it is saved as UTF-16; save it as UTF-8"))
-        }
-        _ => Ok(bytes),
+    if bytes.len() as u64 > max_bytes {
+        return Err(io::Error::other(format!("it is larger than {} MiB", max_bytes >> 20)));
     }
+    Ok(bytes)
 }
 
-/// Prepares TOML for [`Fields::parse`]. Comments may be in any encoding.
-pub(crate) fn decode(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').replace("\r\n", "\n")
+/// Prepares TOML for [`Fields::parse`]. As for confd, comments may be in any encoding.
+pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
+    textfile::decode_commented(bytes).map_err(|error| at(error.0, &error.to_string()))
 }
 
-/// One table of a file. Case, `_` and `-` do not matter in names, and unknown fields are ignored.
+/// One table of a file. Case, `_` and `-` do not matter in names.
 /// Each error begins with a line and a column.
 #[derive(Default)]
 pub(crate) struct Fields<'a> {
@@ -57,6 +56,30 @@ impl<'a> Fields<'a> {
             located(text, offset, &format!("{}{}", error.message(), remedy.unwrap_or_default()))
         })?;
         Ok(Self { text, table: table.into_inner() })
+    }
+
+    /// Refuses a field that would not be read: its name is not in `known`, or another spelling of
+    /// it is read instead. confd ignores it, and so a misspelled `mode` exposes a secret, and a
+    /// misspelled `check_cmd` installs a broken file. Descriptions and empty values ask for nothing.
+    pub(crate) fn refuse_others(&self, known: &[&str], remedy: &str) -> Result<(), String> {
+        let read = known.iter().chain(&DESCRIPTIONS).filter_map(|name| self.find(name));
+        let read: Vec<_> = read.map(Spanned::span).collect();
+        let is_empty = |value: &DeValue<'_>| {
+            value.as_str() == Some("") || value.as_array().is_some_and(|items| items.is_empty())
+        };
+
+        let is_lost =
+            |value: &Spanned<_>| !read.contains(&value.span()) && !is_empty(value.get_ref());
+        let lost = self.table.iter().filter(|(_, value)| is_lost(value)).map(|(key, _)| key);
+        let Some(key) = lost.min_by_key(|key| key.span().start) else { return Ok(()) };
+
+        let name = key.get_ref();
+        let reason = if known.iter().any(|known| plain(known) == plain(name)) {
+            format!("{name:?} is set twice; remove one")
+        } else {
+            format!("unknown field {name:?}; {remedy}")
+        };
+        Err(located(self.text, key.span().start, &reason))
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
@@ -95,7 +118,6 @@ impl<'a> Fields<'a> {
     }
 
     fn find(&self, name: &str) -> Option<&Spanned<DeValue<'a>>> {
-        let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
         let similar = || self.table.iter().find(|(key, _)| plain(key.get_ref()) == plain(name));
         self.table.get(name).or_else(|| Some(similar()?.1))
     }
@@ -117,10 +139,15 @@ impl<'a> Fields<'a> {
     }
 }
 
+fn plain(name: &str) -> String {
+    name.replace(['_', '-'], "").to_lowercase()
+}
+
 fn located(text: &str, offset: usize, reason: &str) -> String {
-    let before = text.get(..offset).unwrap_or(text);
-    let line = before.matches('\n').count() + 1;
-    let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
+    at(Position::START.after(text.get(..offset).unwrap_or(text)), reason)
+}
+
+fn at(Position { line, column }: Position, reason: &str) -> String {
     format!("line {line}, column {column}: {reason}")
 }
 

@@ -106,7 +106,7 @@ pub const FLAGS: &[Flag] = &[
 ];
 
 /// Flags of confd's other backends. Scripts pass them whatever the backend is.
-const OTHER_BACKENDS: Flag = Flag::new(
+pub(crate) const OTHER_BACKENDS: Flag = Flag::new(
     &[
         "auth-token",
         "auth-type",

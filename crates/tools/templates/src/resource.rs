@@ -10,6 +10,10 @@ use crate::destination::Attributes;
 use crate::fields::{self, Fields};
 use crate::schedule::Wait;
 
+/// The fields of `[template]`.
+const FIELDS: &str = "src, dest, keys, prefix, mode, owner, uid, group, gid, check_cmd, reload_cmd, \
+    check_cmd_timeout, reload_cmd_timeout, min_reload_interval, wait, debounce, in_place";
+
 /// Settings that apply to all resources.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Defaults {
@@ -50,12 +54,16 @@ impl Resource {
         templates: &Path,
         defaults: &Defaults,
     ) -> Result<Self, String> {
-        let text = fields::decode(bytes);
-        let fields = Fields::parse(&text)?.table("template")?;
+        let text = fields::decode(bytes)?;
+        let file = Fields::parse(&text)?;
+        let fields = file.table("template")?;
         let fields = fields.ok_or("empty src template: the file has no table [template]")?;
-        if fields.has("backend") {
-            return Err("a resource cannot have a backend of its own".to_owned());
-        }
+
+        // Old tutorials put settings under `[confd]`, which no release has read from a resource.
+        file.refuse_others(&["template", "confd"], "remove it, or move it under [template]")?;
+        let known: Vec<&str> = FIELDS.split(", ").collect();
+        fields.refuse_others(&known, &format!("remove it, or use one of {FIELDS}"))?;
+
         let src = fields.text("src")?.ok_or("empty src template: add src = \"NAME\"")?;
         let dest = fields.text("dest")?.ok_or("empty dest: add dest = \"PATH\"")?;
         let own_prefix = fields.text("prefix")?.unwrap_or_default();
@@ -198,7 +206,7 @@ mod tests {
         );
         for text in [
             &b"\xef\xbb\xbf[template]\r\nsrc='t'\r\ndest='d'\r\nkeys=['/a']\r\nuid=-1\r\nmode='640'\r\nreload_cmd='''a\r\nb'''"[..],
-            b"[Template] # caf\xe9\nSrc='/t'\nDEST='d'\nKeys='a/'\nUid='-1'\nMode=640\nReload_Cmd=\"a\\nb\"\nx=1.5",
+            b"[Template] # caf\xe9\nSrc='/t'\nDEST='d'\nKeys='a/'\nUid='-1'\nMode=640\nReload_Cmd=\"a\\nb\"\nname=1.5\nx=[]\n[confd]\ninterval=1",
             b"[template]\nsrc='t'\ndest='d'\nkeys=['//a/.',]\nmode=0o640\nreload_cmd=\"a\\nb\"\ncheck_cmd=''",
         ] {
             assert_eq!(read(text), plain, "{}", text.escape_ascii());
@@ -214,7 +222,10 @@ mod tests {
             ("wait = \"2s:1s\"", "line 4, column 8: wait: "),
             ("prefix = \"\u{fffd}\"", "line 4, column 10: prefix: it is not UTF-8"),
             ("src = \"again\"", "line 4, column 1: duplicate key"),
-            ("[template.backend]", "a resource cannot have a backend"),
+            ("perms = \"0600\"", "line 4, column 1: unknown field \"perms\"; remove it, or use"),
+            ("output_format = \"json\"", "line 4, column 1: unknown field"),
+            ("mode = 644\nMode = 600", "line 5, column 1: \"Mode\" is set twice"),
+            ("[backend]\nbackend = \"vault\"", "line 4, column 2: unknown field \"backend\""),
         ] {
             let error = read(lines, "", false).unwrap_err();
             assert!(error.starts_with(expected), "{lines}: {error}");

@@ -10,11 +10,15 @@ use registry::Zone;
 
 use crate::child::Exec;
 use crate::fields::{self, Fields, TOML_MAX_BYTES};
+use crate::flags::{FLAGS, OTHER_BACKENDS};
 use crate::log::{Level, Log};
 use crate::resource::{Defaults, Resource};
 use crate::schedule::Wait;
 use crate::signals::{self, OwnSignals};
 use crate::store::Backend;
+
+/// Fields of confd's releases and forks that change no file: for logging, and for Vault.
+const WITHOUT_EFFECT: [&str; 5] = ["debug", "verbose", "quiet", "log-format", "role"];
 
 /// The program whose command line has the flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,8 +92,8 @@ impl Settings {
         let log = Log::new(caller.program(), Level::Info);
         let path = PathBuf::from(flags.text("config-file").unwrap_or_default());
         let is_used = flags.is_given("config-file") || !flags.is_given("template");
-        let text = match is_used.then(|| fields::read_text(&path, TOML_MAX_BYTES)) {
-            Some(Ok(bytes)) => fields::decode(&bytes),
+        let bytes = match is_used.then(|| fields::read_text(&path, TOML_MAX_BYTES)) {
+            Some(Ok(bytes)) => bytes,
             Some(Err(error)) => {
                 // Only the default file is optional.
                 let is_absent =
@@ -98,11 +102,13 @@ impl Settings {
                     let (path, cause) = (path.display(), io_text(&error));
                     return Err(log.fatal(format!("Cannot read -config-file {path}: {cause}")));
                 }
-                String::new()
+                Vec::new()
             }
-            None => String::new(),
+            None => Vec::new(),
         };
-        let file = Fields::parse(&text).map_err(|error| log.fatal(in_file(&path, &error)))?;
+        let invalid = |error: String| log.fatal(in_file(&path, &error));
+        let text = fields::decode(&bytes).map_err(invalid)?;
+        let file = Fields::parse(&text).map_err(invalid)?;
         let variable = &|name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
         Sources { flags, variable, file, path }.settings(caller).map_err(|error| log.fatal(error))
     }
@@ -161,6 +167,8 @@ struct Sources<'a> {
 
 impl Sources<'_> {
     fn settings(&self, caller: Caller) -> Result<Settings, String> {
+        self.check_fields()?;
+
         let log = Log::new(caller.program(), self.parsed("log-level", Level::parse)?);
         let defaults = self.defaults(caller)?;
         let templates = self.flags.texts("template");
@@ -200,6 +208,21 @@ impl Sources<'_> {
             connection: self.connection(caller, &log)?,
             log,
         })
+    }
+
+    fn check_fields(&self) -> Result<(), String> {
+        let flags = FLAGS.iter().chain([&OTHER_BACKENDS]).flat_map(|flag| flag.names).copied();
+        let flags = flags.filter(|name| *name != "template");
+        let known: Vec<&str> = flags.chain(["nodes"]).chain(WITHOUT_EFFECT).collect();
+
+        let remedy = "remove it, or write the name of a flag, outside any [table]";
+        self.file.refuse_others(&known, remedy).map_err(|error| in_file(&self.path, &error))
+    }
+
+    /// Returns the name under which the file sets a flag, which may have several.
+    fn field<'n>(&self, name: &'n str) -> &'n str {
+        let names = FLAGS.iter().filter(|flag| flag.names[0] == name).flat_map(|flag| flag.names);
+        names.copied().find(|name| self.file.has(name)).unwrap_or(name)
     }
 
     fn mode(&self) -> Result<Mode, String> {
@@ -244,7 +267,8 @@ impl Sources<'_> {
     fn connection(&self, caller: Caller, log: &Log) -> Result<Connection, String> {
         let mut nodes = self.flags.texts("node");
         if nodes.is_empty() {
-            nodes = self.file.texts("nodes").map_err(|error| in_file(&self.path, &error))?;
+            let field = if self.file.has("nodes") { "nodes" } else { self.field("node") };
+            nodes = self.file.texts(field).map_err(|error| in_file(&self.path, &error))?;
         }
         if nodes.is_empty() && caller != Caller::Etcdctl {
             nodes.extend((self.variable)("ETCDCTL_PEERS"));
@@ -299,7 +323,7 @@ impl Sources<'_> {
     fn parsed<T>(&self, name: &str, parse: fn(&str) -> Result<T, String>) -> Result<T, String> {
         if !self.flags.is_given(name)
             && let Some(value) =
-                self.file.parsed(name, parse).map_err(|it| in_file(&self.path, &it))?
+                self.file.parsed(self.field(name), parse).map_err(|it| in_file(&self.path, &it))?
         {
             return Ok(value);
         }

@@ -7,6 +7,7 @@ use cli::Flags;
 use etch_client::{SrvRecord, discover_records};
 use futures_util::future::join_all;
 use gonet::{Address, Dialer};
+use gourl::Url;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
@@ -40,15 +41,9 @@ pub(crate) async fn find(
     Ok(found)
 }
 
-/// Returns host and port of a URL, whose scheme is optional.
-pub(crate) fn address(url: &str) -> &str {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    rest.split_once('/').map_or(rest, |(address, _)| address)
-}
-
 /// Whether a connection to `url` would arrive at the listener `own`.
 pub(crate) async fn leads_to(url: &str, own: SocketAddr) -> bool {
-    let Ok(address) = Address::parse_authority(address(url)) else { return false };
+    let Ok(address) = Address::parse_authority(Url::split(url).host) else { return false };
     let Ok(Ok(found)) = timeout(CHECK_TIMEOUT, address.resolve()).await else { return false };
     // Only the addresses of this machine can be bound.
     let is_own = |ip| {
@@ -88,9 +83,12 @@ async fn discover(flags: &Flags, ca_flag: &str) -> Result<Vec<SrvRecord>, StartE
 
 /// Anyone can forge a DNS response, so the target has to prove that it belongs to the domain.
 async fn validate(connector: &tls::Connector, url: &str, domain: &str) -> Result<(), String> {
-    let address = url.strip_prefix("https://").ok_or("no TLS; see --insecure-discovery")?;
+    let url = Url::split(url);
+    if url.scheme() != Some("https") {
+        return Err("no TLS; see --insecure-discovery".to_owned());
+    }
     let handshake = async {
-        let stream = Dialer::default().connect(&Address::parse_authority(address)?).await?;
+        let stream = Dialer::default().connect(&Address::parse_authority(url.host)?).await?;
         connector.connect(domain.trim_end_matches('.'), stream).await
     };
     let outcome = timeout(CHECK_TIMEOUT, handshake).await.map_err(|_| "no answer")?;

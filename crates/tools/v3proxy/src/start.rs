@@ -65,16 +65,17 @@ async fn serve(flags: &Flags, ready: fn()) -> Result<(), StartError> {
 }
 
 async fn serve_metrics(url: &str, port: Port) -> Result<(), StartError> {
-    let tls = match url.split_once("://") {
-        None | Some(("http", _)) => None,
-        Some(("https", _)) if port.tls.is_some() => port.tls,
+    let parts = gourl::Url::split(url);
+    let tls = match parts.scheme() {
+        None | Some("http") => None,
+        Some("https") if port.tls.is_some() => port.tls,
         Some(_) => {
             let text =
                 format!("invalid metrics-addr {url:?}: expected http, or https and --cert-file");
             return Err(StartError::Setting(text));
         }
     };
-    Port { tls, has_grpc: false, ..port }.spawn(listen::bind(endpoints::address(url)).await?);
+    Port { tls, has_grpc: false, ..port }.spawn(listen::bind(parts.host).await?);
     tracing::info!(address = url, "gRPC proxy listening for metrics");
     Ok(())
 }

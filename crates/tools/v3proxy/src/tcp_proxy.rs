@@ -48,7 +48,7 @@ struct Target {
 
 impl Target {
     fn new(record: &SrvRecord) -> Result<Self, StartError> {
-        let address = Address::parse_authority(endpoints::address(&record.url)).ok();
+        let address = Address::parse_authority(gourl::Url::split(&record.url).host).ok();
         let address = address.filter(|it| it.port != 0).ok_or_else(|| {
             let url = &record.url;
             StartError::Setting(format!("error parsing endpoint {url:?}: expected host:port"))

@@ -262,7 +262,9 @@ fn checks(call: &Call) -> Result<Option<Checks>, Stop> {
         1..=CHECKS_MAX => {}
         _ => return Err(bad(&format!("--check may be given at most {CHECKS_MAX} times"))),
     }
-    let has_tls = texts.iter().any(|text| text.starts_with("https") || text.starts_with("grpcs"));
+    let has_tls = texts
+        .iter()
+        .any(|text| matches!(gourl::Url::split(text).scheme().unwrap_or(text), "https" | "grpcs"));
     if !has_tls && (tls.ca.is_some() || tls.skip_verify) {
         return Err(bad(&format!(
             "--check {:?} uses no TLS: write https:///PATH or grpcs",

@@ -20,7 +20,7 @@ pub(super) fn section(text: &str, is_heading: impl Fn(&str) -> bool) -> Option<S
     // The last setting without a value, and its indentation. Deeper lines are nested in it.
     let mut parent: Option<(String, usize)> = None;
 
-    for line in text.trim_start_matches('\u{feff}').split(['\n', '\r']) {
+    for line in text.lines() {
         let (indent, line) = (line.len() - line.trim_start().len(), line.trim());
         if line.starts_with(['#', ';']) {
             continue;

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 
 use super::*;
 
-const CREDENTIALS: &str = "\u{feff}[default]\r
+const CREDENTIALS: &str = "[default]\r
 aws_access_key_id = A\r
 aws_secret_access_key=a=\r
 # aws_session_token = x\r

@@ -1,15 +1,22 @@
 //! YAML and JSON files. Keys of nested maps are joined by dots, and lists by commas.
 
 mod scalar;
-mod tree;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use self::tree::{Node, Value};
-use super::{LineError, Setting, remark};
+use yamltree::{Content, Limits, Node, Problem};
+
+use super::{BYTES_MAX, LineError, Setting, remark};
 use crate::flags::{Flag, Kind, find};
 use crate::load::Note;
+
+/// Aliases can make a small file very large. Go's etcd starts despite a repeated key or unknown tag.
+const LIMITS: Limits = Limits { nodes: BYTES_MAX / 8, bytes: 8 * BYTES_MAX, is_lossless: false };
+
+/// The remedy for `{{ name }}`, which YAML reads as a map whose key is a map.
+const TEMPLATE: &str = "{{ … }} is a placeholder that was not filled in; render the template, or \
+                        write the value";
 
 /// The `Text` flags that take comma-separated lists.
 const LISTS: &[&str] = &[
@@ -112,15 +119,39 @@ pub(crate) fn describe_key(key: &str) -> String {
 
 /// Returns the settings in the order in which a later one overrides an earlier one.
 pub(super) fn settings(text: &str, notes: &mut Vec<Note>) -> Result<Vec<Setting>, LineError> {
-    let (root, further) = tree::parse(text).map_err(|error| blame_missing_blank(text, error))?;
-    if let Some(line) = further {
+    let stream = yamltree::parse(text, LIMITS);
+    let Some(root) = stream.documents.first() else {
+        let explained = |error| Err(blame_missing_blank(text, explain(text, error)));
+        return stream.error.map_or(Ok(Vec::new()), explained);
+    };
+
+    // Go reads only one document, and ignores errors after it.
+    let further = stream.documents.get(1).map(|it| it.position).or(stream.error.map(|it| it.0));
+    if let Some(position) = further {
         let message = "extra document in the configuration file; ignoring it; remove the `---`";
-        notes.push(Note::warn(message).with("line", line.to_string()));
+        notes.push(Note::warn(message).with("line", position.line.to_string()));
     }
+
     let mut reader = Reader { settings: Vec::new(), notes };
-    root.map_or(Ok(()), |root| reader.block("", &root))
-        .map_err(|error| blame_missing_blank(text, error))?;
+    reader.block("", root).map_err(|error| blame_missing_blank(text, error))?;
     Ok(reader.settings)
+}
+
+fn explain(text: &str, (position, problem): yamltree::Error) -> LineError {
+    let line = text.lines().nth(position.line.saturating_sub(1)).unwrap_or_default();
+    if line.contains("{{") || line.contains("{%") {
+        return (position.line, TEMPLATE.to_owned());
+    }
+
+    let why = match &problem {
+        Problem::Syntax(why) => why,
+        Problem::BadBase64 => "expected Base64 after !!binary",
+        Problem::NestedName => "expected a string as the key, not a map or list",
+        Problem::TooDeep => "too deeply nested, or an anchor contains itself",
+        // The other problems do not occur with these limits.
+        _ => "too many settings",
+    };
+    (position.line, format!("{why}; check the indentation, quotes and brackets up to this line"))
 }
 
 /// YAML reads `key:value` as a scalar that may continue, so the parser fails only at a later line.
@@ -143,22 +174,26 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// Reads the map under the key `outer`, which is empty at the top.
     fn block(&mut self, outer: &str, node: &Node) -> Result<(), LineError> {
-        let entries = match &node.value {
-            Value::Map(entries) => entries,
-            _ if node.is_empty() => return Ok(()),
-            _ if outer.is_empty() => return Err((node.line, "expected `key: value`".to_owned())),
-            _ => return Err((node.line, format!("expected lines of `key: value` under {outer}"))),
+        let line = node.position.line;
+        let fields = match &node.content {
+            Content::Map(fields) => fields,
+            _ if is_empty(node) => return Ok(()),
+            _ if outer.is_empty() => return Err((line, "expected `key: value`".to_owned())),
+            _ => return Err((line, format!("expected lines of `key: value` under {outer}"))),
         };
         let mut seen = BTreeSet::new();
-        for (name, value) in entries {
-            let key = if outer.is_empty() { name.clone() } else { format!("{outer}.{name}") };
-            if name == "<<" {
-                merged(value).iter().rev().try_for_each(|map| self.block(outer, map))?;
+        for field in fields {
+            // In Go, a merge also overrides the keys above it.
+            if field.is_merge {
+                field.merged().iter().rev().try_for_each(|map| self.block(outer, map))?;
                 continue;
             }
+
+            let (name, value) = (field.name.to_lowercase(), &field.value);
+            let key = if outer.is_empty() { name.clone() } else { format!("{outer}.{name}") };
             if !seen.insert(name) {
                 let message = if is_block(&key) { REPEATED_BLOCK } else { super::REPEATED };
-                self.notes.push(remark(message, &key, value.line));
+                self.notes.push(remark(message, &key, value.position.line));
             }
             if is_block(&key) {
                 self.block(&key, value)?;
@@ -173,12 +208,8 @@ impl Reader<'_> {
 /// Go drops the earlier block, and with it perhaps `client-cert-auth`.
 const REPEATED_BLOCK: &str = "duplicate block in the configuration file; merging their keys";
 
-/// Returns the maps that a `<<` key merges into the enclosing map. The first takes precedence.
-fn merged(value: &Rc<Node>) -> &[Rc<Node>] {
-    match &value.value {
-        Value::List(maps) => maps,
-        _ => std::slice::from_ref(value),
-    }
+fn is_empty(node: &Node) -> bool {
+    scalar::text(node).is_some_and(|text| text.is_empty())
 }
 
 fn is_block(key: &str) -> bool {
@@ -190,24 +221,25 @@ fn setting(key: String, node: &Node) -> Setting {
     let kind = flag.map_or(Kind::Text, |flag| flag.kind);
     let takes_list = matches!(kind, Kind::Urls | Kind::Origins)
         || flag.is_some_and(|flag| LISTS.contains(&flag.name));
-    let item = |item: &Rc<Node>| match &item.value {
-        Value::Scalar(scalar) => Ok(scalar.text.clone()),
-        _ => Err("takes a list of plain values; put an item with `: ` in quotes"),
+    let item = |item: &Rc<Node>| {
+        scalar::text(item).ok_or("takes a list of plain values; put an item with `: ` in quotes")
     };
-    let value = match &node.value {
-        Value::Scalar(scalar) if scalar.is_null => Ok(None),
-        Value::Scalar(scalar) => Ok(Some(scalar.as_flag_value(kind))),
+    let value = match &node.content {
+        Content::Null => Ok(None),
+        Content::Text(_) | Content::Binary(_) => {
+            Ok(scalar::text(node).map(|text| scalar::as_flag_value(text, kind)))
+        }
         // Such a list of allowed names would allow everybody.
-        Value::List(items) if !items.is_empty() && items.iter().all(|item| item.is_empty()) => {
+        Content::List(items) if !items.is_empty() && items.iter().all(|item| is_empty(item)) => {
             Err("has only empty items; fill them in, or remove them")
         }
-        Value::List(items) if takes_list => {
+        Content::List(items) if takes_list => {
             items.iter().map(item).collect::<Result<Vec<_>, _>>().map(|it| Some(it.join(",")))
         }
-        Value::List(_) => Err("takes one value, not a list; remove the `-` or the brackets"),
-        Value::Map(_) => {
+        Content::List(_) => Err("takes one value, not a list; remove the `-` or the brackets"),
+        Content::Map(_) => {
             Err("takes a value; check the indentation, or quote a value that contains braces")
         }
     };
-    Setting { line: node.line, key, value }
+    Setting { line: node.position.line, key, value }
 }

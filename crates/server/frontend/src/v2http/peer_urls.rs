@@ -7,7 +7,6 @@ use ::http::header;
 use ::http::request::Parts;
 use bytes::Bytes;
 use config::EndpointUrl;
-use config::url::UrlError;
 use gojson::read::{self, Value};
 use http_body::Body;
 use httpserver::reply::{self, Reply};
@@ -44,11 +43,7 @@ where
 
 pub(crate) fn from_json(body: &[u8]) -> Result<Vec<String>, String> {
     let texts = texts(read::parse(body)?)?;
-    if texts.is_empty() {
-        return Err(UrlError::Empty.to_string());
-    }
-    let urls = texts.iter().map(|text| peer_url(text).map_err(|error| error.to_string()));
-    let mut urls = urls.collect::<Result<Vec<String>, String>>()?;
+    let mut urls = EndpointUrl::check_peer_urls(&texts).map_err(|error| error.to_string())?;
     urls.sort_unstable();
     Ok(urls)
 }
@@ -86,16 +81,6 @@ fn texts(value: Value) -> Result<Vec<String>, String> {
         };
     }
     Ok(texts)
-}
-
-fn peer_url(text: &str) -> Result<String, UrlError> {
-    let url = EndpointUrl::parse(text)?;
-    // In a command-line flag, a URL may name a Unix socket by its path alone. In this request, etcd
-    // requires a port.
-    if url.scheme().is_unix() && (url.address().starts_with('/') || !url.address().contains(':')) {
-        return Err(UrlError::HostPort(text.trim().to_owned()));
-    }
-    Ok(url.as_str().to_owned())
 }
 
 #[cfg(test)]
@@ -146,8 +131,9 @@ mod tests {
 
     #[test]
     fn urls_are_trimmed_and_sorted() {
-        let body = br#"{"other":[{}],"peerURLs":["http://h:1"," http://g:1 ","unix://x:1"]}"#;
-        let expected = ["http://g:1", "http://h:1", "unix://x:1"].map(str::to_owned);
+        let body = br#"{"other":[{}],"peerURLs":["http://h:1"," http://g:1 ","unix://x:1","http://u@i:1?x"]}"#;
+        let expected =
+            ["http://g:1", "http://h:1", "http://u@i:1?x", "unix://x:1"].map(str::to_owned);
         assert_eq!(from_json(body), Ok(expected.to_vec()));
     }
 }

@@ -98,14 +98,12 @@ impl Registry {
 
 /// Splits a discovery URL into the address of the service and the unescaped path of the cluster's
 /// directory.
-fn split(url: &str) -> Option<(&str, String)> {
-    let (scheme, rest) = url.split_once("://")?;
-    if !matches!(scheme, "http" | "https") || rest.contains(['?', '#', '@']) {
+fn split(text: &str) -> Option<(&str, String)> {
+    let url = gourl::Url::split(text);
+    if !matches!(url.scheme(), Some("http" | "https")) || url.has_extras() || url.host.is_empty() {
         return None;
     }
-    let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let endpoint = &url[..scheme.len() + 3 + host.len()];
-    (!host.is_empty()).then_some((endpoint, unescape(path)?))
+    Some((text.strip_suffix(url.path)?, unescape(url.path)?))
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ pub(super) fn read_file(input: &[u8]) -> Option<()> {
 
 pub(super) fn keys() -> Vec<Vec<u8>> {
     let secret = key("age-secret-key-", "s").to_uppercase();
-    let file = format!("\u{feff}# public key: {}\r\n{secret}\r\n\n {secret}\n", key("age", "s"));
+    let file = format!("# public key: {}\r\n{secret}\r\n\n {secret}\n", key("age", "s"));
     [file, secret, key("age", "s"), key("age", "q")].map(String::into_bytes).into()
 }
 

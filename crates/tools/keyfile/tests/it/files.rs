@@ -69,8 +69,6 @@ fn files_are_read_as_editors_save_them() {
             marked.clone().into(),
             utf16(&marked, u16::to_le_bytes),
             utf16(&marked, u16::to_be_bytes),
-            utf16(text, u16::to_le_bytes),
-            utf16(text, u16::to_be_bytes),
         ] {
             let contents = parse(&saved, None, Naming::default()).unwrap();
             assert_eq!(pairs(&contents), ["a/b=é", "a/c=x\ny\n"], "{}", saved.escape_ascii());
@@ -82,6 +80,20 @@ fn files_are_read_as_editors_save_them() {
 }
 
 #[test]
+fn the_syntax_that_a_members_configuration_may_have_is_accepted() {
+    for (text, expected) in [
+        ("a: [\nx,\n'y\nz'#c\n]", &["a/0=x", "a/1=y z"][..]),
+        ("a: \"it\\'s\"", &["a=it's"]),
+        ("a:\n\tb:\t1\n\tc:\n\t\td: 2", &["a/b=1", "a/c/d=2"]),
+        // A repair elsewhere leaves the tabs of a value alone.
+        ("a: 'x'#c\nb: |\n  all:\tx\n  \tcc\n", &["a=x", "b=all:\tx\n\tcc\n"]),
+    ] {
+        let contents = parse(text.as_bytes(), None, Naming::default()).expect(text);
+        assert_eq!(pairs(&contents), expected);
+    }
+}
+
+#[test]
 fn a_file_that_could_be_misread_is_refused() {
     for (bytes, expected) in [
         (&b""[..], "Whole, problem: NoDocument"),
@@ -89,6 +101,9 @@ fn a_file_that_could_be_misread_is_refused() {
         (b"a: 1\nb: caf\xe9\n", "line: 2, column: 7 }), problem: UnknownEncoding"),
         (b"a: 1\n\0\0\0\0", "line: 2, column: 1 }), problem: UnknownEncoding"),
         (b"\xff\xfe\0\0a\0\0\0", "UnknownEncoding"),
+        (b"a\0:\0 \x001\0", "line: 1, column: 2 }), problem: UnknownEncoding"),
+        (b"a:\n  b:\n\tc: 1\n", "BadYaml"),
+        (b"a:\n\tb: |\n\t\tx\n\t\t\ty\n", "BadYaml"),
         (b"\xff\xfea\0:", "UnknownEncoding"),
         (b"a:\n\xc2\xa0\xc2\xa0b: 1\n", "line: 2, column: 1 }), problem: OddIndentation"),
         (b"a: 1\n<<<<<<< HEAD\nb: 2\n=======\nb: 3\n>>>>>>> other\n", "BadYaml"),

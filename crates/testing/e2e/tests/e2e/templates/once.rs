@@ -110,7 +110,13 @@ const FAILURES: &[Row] = &[
         once; timeout 20 sh -c 'echo > go; cat done'"#, "exit 0|alive", ""),
     ("Windows", r#"printf '\357\273\277[Template]\r\nSrc = "a"\r\nDest = "out/a"\r\nKeys = ["app/"]\r\n' > etc/conf.d/a.toml
         printf '\357\273\277{{getv "/app/name"}}' > etc/templates/a; once; cat out/a"#, "exit 0|shop", ""),
-    ("UTF-16", r#"printf '\377\376[\0t\0' > etc/conf.d/a.toml; once"#, "exit 1", "a.toml - it is saved as UTF-16"),
+    ("UTF-16", r#"resource a "$NAME"; iconv -t UTF-16 etc/conf.d/a.toml > t; mv t etc/conf.d/a.toml; once
+        iconv -t UTF-16LE etc/templates/a > t; mv t etc/templates/a; once; cat out/a"#, "exit 0|exit 1|shop", "save the file as UTF-8"),
+    ("misspelled", r#"resource a x 'perms = "0600"'; resource b x 'check_command = "false"'; resource c x 'name = "c"'
+        resource d x; { echo 'mode = "0600"'; cat etc/conf.d/d.toml; } > t; mv t etc/conf.d/d.toml
+        once; ls -A out"#, "exit 1|c", "unknown field \"perms\""),
+    ("misspelled setting", r#"resource a x; echo 'dry_run = true' > etc/confd.toml; once; ls -A out"#,
+        "exit 1", "unknown field \"dry_run\""),
     ("no template", r#"resource a x; rm etc/templates/a; once"#, "exit 1", "Missing template: etc/templates/a"),
     ("a volume of Kubernetes", r#"resource a x; cd etc/conf.d; mkdir ..1; mv a.toml ..1; ln -s ..1 ..data; ln -s ..data/a.toml .
         ln -s . loop; cd ../..; once; cat out/a"#, "exit 0|x", ""),

@@ -1,4 +1,4 @@
-//! As in Go, the label of a PEM key need not name its format.
+//! As in Go, the label of a PEM block need not name its format.
 
 use std::process::Command;
 
@@ -7,6 +7,26 @@ use rcgen::{CertificateParams, KeyPair};
 use tls::Alpn;
 
 use super::TlsSandbox;
+
+#[test]
+fn certificates_may_have_headers_and_a_ca_any_label() {
+    let sandbox = TlsSandbox::new("certificate-labels");
+    let identity = sandbox.identity();
+    let pem = std::fs::read_to_string(&identity.cert).expect("read the certificate");
+    let with_header = pem.replacen("-----\n", "-----\nComment: a\n\n", 1);
+    std::fs::write(&identity.cert, with_header).expect("write the certificate");
+    let _server = sandbox.server(&identity).start();
+
+    let ca = identity.cert.with_extension("ca");
+    let health = |pem: String| {
+        std::fs::write(&ca, pem).expect("write the CA");
+        let mut command = Command::new(e2e::Program::OurEtcdctl.path());
+        command.args(["endpoint", "health", &format!("--endpoints=https://{}", sandbox.secure())]);
+        command.arg("--cacert").arg(&ca).output().expect("etcdctl").status.success()
+    };
+    assert!(health(sandbox.authority.pem.replace("CERTIFICATE", "X509 CERTIFICATE")));
+    assert!(!health(format!("# {}", sandbox.authority.pem)));
+}
 
 #[test]
 fn a_key_of_any_format_may_have_any_label() {

@@ -103,8 +103,9 @@ fn generated_urls_are_parsed_as_in_go() {
         |network| {
             let rng = &mut StdRng::seed_from_u64(SEED);
             let url = |_| {
-                let scheme = pick(rng, "http:// http:// https:// HTTP:// http: http:/ tcp:// ");
-                format!("{scheme}{}{}", address(rng), pick(rng, "/ /a        "))
+                let scheme =
+                    pick(rng, "http:// http:// https:// HTTP:// http://u:p@ http: http:/ tcp:// ");
+                format!("{scheme}{}{}", address(rng), pick(rng, "/ /a ?a #a #        "))
             };
             let texts: Vec<String> = (0..TEXTS).map(url).collect();
             let ours = |text: &str| {
@@ -118,11 +119,9 @@ fn generated_urls_are_parsed_as_in_go() {
                 Some(host) => {
                     let is_ipv6 = Address::new(host, 0).literal().is_some() && host.contains(':');
                     go.is_null()
-                        && ((text.contains("//[") && !is_ipv6)
-                            || (is_ipv6 && !text.contains("%25")))
+                        && ((text.contains('[') && !is_ipv6) || (is_ipv6 && !text.contains("%25")))
                 }
-                // No name has this character.
-                None => text.contains('<'),
+                None => false,
             };
             compare((&texts, ask_go(network, "url", &texts)), ours, is_meant);
         },

@@ -10,6 +10,9 @@ fn valid_urls_parse_into_host_port_and_socket_path_and_round_trip() {
         ("http://:2379", "", 2379, ""),
         ("http://a:", "a", 0, ""),
         ("https://a:1", "a", 1, ""),
+        ("http://u:p@a:1?x#y", "a", 1, ""),
+        ("http://[10.0.0.1]:1", "10.0.0.1", 1, ""),
+        ("unix:///run/etcd@a.sock", "", 0, "/run/etcd@a.sock"),
         ("unix:///run/etcd.sock", "", 0, "/run/etcd.sock"),
         ("unix:/run/etcd.sock", "", 0, "/run/etcd.sock"),
         ("unix://etcd.sock", "", 0, "etcd.sock"),
@@ -40,10 +43,8 @@ fn invalid_urls_are_refused_with_gos_error_messages() {
         ("http://a:70000", "parse \"http://a:70000\": invalid port \":70000\" after host"),
         ("http://a b:1", "parse \"http://a b:1\": invalid character \" \" in host name"),
         ("http://[::1:1", "parse \"http://[::1:1\": missing ']' in host"),
-        ("http://%H:1", "parse \"http://%H:1\": invalid character in host name"),
+        ("http://%H:1", "parse \"http://%H:1\": invalid character \"%\" in host name"),
         ("http://a:1/", "URL must not contain a path: http://a:1/"),
-        ("http://a:1?x", "URL must not contain user info, a query or a fragment: http://a:1?x"),
-        ("http://u@a:1", "URL must not contain user info, a query or a fragment: http://u@a:1"),
         ("unix://", "URL must name a socket path: unix://"),
         ("unix:rel", "URL must name a socket path: unix:rel"),
         (
@@ -59,7 +60,8 @@ fn invalid_urls_are_refused_with_gos_error_messages() {
 #[test]
 fn url_lists_are_sorted_and_deduplicated() {
     let urls = EndpointUrl::parse_list("http://b:2,http://a:10,http://b:2, http://a:1").unwrap();
-    assert_eq!(join(&urls), "http://a:1,http://a:10,http://b:2");
+    let texts: Vec<_> = urls.iter().map(EndpointUrl::as_str).collect();
+    assert_eq!(texts, ["http://a:1", "http://a:10", "http://b:2"]);
     assert!(EndpointUrl::parse_list("http://a:1,").is_err());
 }
 
@@ -84,5 +86,19 @@ fn passwords_in_urls_are_masked() {
         ("u:p@h", "u:p@h"),
     ] {
         assert_eq!(without_password(text), shown);
+    }
+}
+
+#[test]
+fn endpoints_are_split_with_or_without_a_scheme() {
+    for (text, expected) in [
+        ("a:1", (None, "a", Some("1"), "")),
+        ("HTTPS://u:p@[fe80::1%25lo]/x?y", (Some("https"), "fe80::1%lo", None, "/x")),
+        ("/up?to=http://x", (None, "", None, "/up")),
+        ("unix:/run/a", (Some("unix"), "", None, "/run/a")),
+        ("unix:2379", (None, "unix", Some("2379"), "")),
+    ] {
+        let url = Url::split(text);
+        assert_eq!((url.scheme(), &*url.hostname(), url.port(), url.path), expected, "{text}");
     }
 }

@@ -1,0 +1,16 @@
+//! URLs, as Go's `net/url` and etcd's `types.NewURLs` read them.
+//!
+//! Owns:       all splitting of URLs, and the rule for the URLs of members.
+//! Uses:       the standard library. The crate `url` follows browsers: it rewrites hosts, drops
+//!             default ports and refuses zones.
+//! Never:      resolves names; normalizes more than the scheme, because member IDs are derived from
+//!             the text.
+//! Source:     Go's package `net/url`; docs/decisions/0054-addresses-and-names.md.
+
+mod endpoint;
+mod parts;
+#[cfg(test)]
+mod tests;
+
+pub use endpoint::{EndpointUrl, Scheme, UrlError};
+pub use parts::{Url, without_password};
