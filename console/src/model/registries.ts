@@ -1,8 +1,15 @@
-/** The instances that other registries store. The crate `registry` reads them alike. */
+/** The instances that other registries store. They are tested with the vectors of the crate `registry`. */
 
 import { type Bytes, fromText } from "./bytes";
 import { Refusal } from "./refusal";
-import { type Entry, emptyService, readObject, readRecord, type Service } from "./services";
+import {
+  type Entry,
+  emptyService,
+  entriesOf,
+  readObject,
+  readRecord,
+  type Service,
+} from "./services";
 
 export interface Registry {
   title: string;
@@ -15,6 +22,8 @@ export interface Registry {
 }
 
 const URLS_MAX = 16;
+const ENDPOINT = /^(?:\[([\w.:-]{1,253})]|([\w.:-]{1,253})):(\d{1,5})$/;
+const HYPHEN_AT_END_OF_LABEL = /(^|\.)-|-(\.|$)/;
 
 export const REGISTRATOR: Registry = {
   title: "registrator",
@@ -35,25 +44,44 @@ export const REGISTRIES = new Map<string, Registry>([
 ]);
 
 function ofEndpoint(endpoint: unknown, more = {}): object[] {
-  const [, host, port] =
-    (typeof endpoint === "string" && /^\[?([\w.:-]{1,253})]?:(\d{1,5})$/.exec(endpoint)) || [];
-  return host ? [{ host, port: Number(port), ...more }] : [];
+  const [, bracketed, plain, port] =
+    (typeof endpoint === "string" && ENDPOINT.exec(endpoint)) || [];
+  const host = bracketed ?? plain;
+  return host && !HYPHEN_AT_END_OF_LABEL.test(host) ? [{ host, port: Number(port), ...more }] : [];
+}
+
+/** Returns metadata with each value as text, and without the entries that have control characters. */
+function ofMetadata(json: unknown): Record<string, string> {
+  const texts = entriesOf(json).map(([name, value]) => [
+    name,
+    typeof value === "string" ? value : JSON.stringify(value),
+  ]);
+  return Object.fromEntries(texts.filter((entry) => !/\p{Cc}/u.test(entry.join(""))));
+}
+
+/** Returns the scheme and the endpoint of a URL. */
+function ofUrl(text: unknown): [string, string] | [] {
+  if (typeof text !== "string" || !URL.canParse(text)) return [];
+  const { protocol, hostname, port } = new URL(text);
+  const scheme = protocol.slice(0, -1);
+  return [scheme, `${hostname}:${port || (scheme.endsWith("s") ? 443 : 80)}`];
 }
 
 function ofGrpc(value: Bytes): object[] {
   const json = readObject(value);
-  return ofEndpoint(json.Addr, { meta: json.Metadata });
+  return ofEndpoint(json.Addr, { meta: ofMetadata(json.Metadata) });
 }
 
 function ofKratos(value: Bytes): object[] {
   const { endpoints, metadata, version } = readObject(value);
-  const { weight, ...meta } = { ...Object(metadata), ...(version ? { version } : {}) };
+  const { weight = "", ...meta } = ofMetadata(metadata);
+  if (typeof version === "string" && version) meta.version = version;
   const schemes = new Map<string, string[]>();
   for (const url of Array.isArray(endpoints) ? endpoints.slice(0, URLS_MAX) : []) {
-    const [, scheme, endpoint] = (typeof url === "string" && /^(\w+):\/\/([^/?]+)/.exec(url)) || [];
+    const [scheme, endpoint] = ofUrl(url);
     if (scheme && endpoint) schemes.set(endpoint, [...(schemes.get(endpoint) ?? []), scheme]);
   }
-  const more = { meta, weight: typeof weight === "string" ? Number.parseInt(weight, 10) : 0 };
+  const more = { meta, weight: /^\d+$/.test(weight) ? Number(weight) : 0 };
   return [...schemes].flatMap(([endpoint, tags]) => ofEndpoint(endpoint, { tags, ...more }));
 }
 

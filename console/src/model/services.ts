@@ -1,4 +1,4 @@
-/** SkyDNS's records as instances of services. The crates `zones` and `registry` read them alike. */
+/** SkyDNS's records as instances of services, tested with the vectors of the crate `registry`. */
 
 import { type Bytes, fromText, show, showShort, toArray } from "./bytes";
 import { fieldsOf } from "./json";
@@ -88,6 +88,10 @@ export function readObject(value: Bytes): Record<string, unknown> {
   }
 }
 
+/** Returns the fields of a JSON object. Other values have none. */
+export const entriesOf = (json: unknown): [string, unknown][] =>
+  json instanceof Object && !Array.isArray(json) ? Object.entries(json) : [];
+
 const TAGS_MAX = 32;
 const VALUE_MAX_BYTES = 32 * 1024;
 const NUMBERS_MAX = { port: 2 ** 16 - 1, priority: 2 ** 16 - 1, weight: 2 ** 32 - 1 };
@@ -116,8 +120,11 @@ const FIELDS = new Map<string, readonly [(json: string) => boolean, Refusal["tex
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Returns the record, or why DNS leaves it out. `path` is the key without the prefix of all zones. */
-export function readRecord(path: string, value: Bytes): SkyRecord | Refusal {
+/**
+ * Returns the record, or why DNS leaves it out. `path` is the key without the prefix of all zones,
+ * and begins with the `zoneLabels` labels of its zone.
+ */
+export function readRecord(path: string, value: Bytes, zoneLabels = 0): SkyRecord | Refusal {
   const fields = value.length > VALUE_MAX_BYTES ? new Refusal("largeRecord") : readFields(value);
   if (fields instanceof Refusal) return fields;
   const read = (field: string): unknown => JSON.parse(fields.get(field) ?? '""');
@@ -127,18 +134,21 @@ export function readRecord(path: string, value: Bytes): SkyRecord | Refusal {
   if (isAddress(host)) {
     const labels = path.replace(/\/$/, "").split(/[/.]/);
     const strip = number("targetstrip");
-    if (!fits(strip > 0 && strip < labels.length ? labels.slice(0, -strip) : labels))
+    const staysInZone = strip > 0 && strip + Math.max(zoneLabels, 1) <= labels.length;
+    if (path.includes("\0") || !fits(staysInZone ? labels.slice(0, -strip) : labels))
       return new Refusal("badInstanceKey");
   } else if (!isHostName(host)) return new Refusal("badHost");
   for (const [field, most] of Object.entries(NUMBERS_MAX)) {
     if (number(field) < 0 || number(field) > most)
       return new Refusal("outOfRange", { field, most });
   }
-  const all = Array.isArray(tags) && tags.every((tag) => typeof tag === "string") ? tags : [];
-  const meta = read("meta");
-  if (meta instanceof Object)
-    for (const [name, value] of Object.entries(meta))
-      all.push(`${name}=${typeof value === "string" ? value : JSON.stringify(value)}`);
+
+  // Tags or metadata with anything but strings are ignored as a whole.
+  const isString = (it: unknown) => typeof it === "string";
+  const all = Array.isArray(tags) && tags.every(isString) ? tags : [];
+  const meta = entriesOf(read("meta"));
+  if (meta.every(([, value]) => isString(value)))
+    for (const [name, value] of meta) all.push(`${name}=${value}`);
   return {
     endpoint: `${host.includes(":") ? `[${host}]` : host}:${number("port")}`,
     priority: number("priority") || 10,
@@ -155,9 +165,10 @@ function readFields(value: Bytes): Map<string, string> | Refusal {
   const fields = fieldsOf(decoder.decode(toArray(value)));
   if (!fields) return new Refusal("notAnObject");
   const found = new Map<string, string>();
-  for (const [spelled, json] of fields.filter(([, json]) => json !== "null")) {
+  for (const [spelled, json] of fields) {
     const field = spelled.toLowerCase();
     const [isValid, reason] = FIELDS.get(field) ?? [];
+    if (reason && json === "null") continue;
     if (reason && !isValid?.(json)) return new Refusal(reason, { field });
     found.set(field, json);
   }
@@ -218,7 +229,8 @@ export class Zones {
     const slash = key.lastIndexOf("/");
     const [service, id] =
       slash < zone.length ? [key, ""] : [key.slice(0, slash), key.slice(slash + 1)];
-    const record = readRecord(key.slice(this.folder.length), value);
+    const zoneLabels = zone.slice(this.folder.length).split("/").length - 1;
+    const record = readRecord(key.slice(this.folder.length), value, zoneLabels);
     return { key, service: service as Bytes, id: id as Bytes, lease, record };
   }
 

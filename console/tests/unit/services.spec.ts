@@ -1,40 +1,54 @@
 /** Records, and the services that their keys name. */
 
+import { readFileSync } from "node:fs";
 import { expect, test } from "@playwright/test";
 import { fromText } from "../../src/model/bytes";
 import { Refusal } from "../../src/model/refusal";
-import { digCommand, readRecord, Zones } from "../../src/model/services";
+import { REGISTRIES, servicesIn } from "../../src/model/registries";
+import { digCommand, type Entry, NO_DNS, Zones } from "../../src/model/services";
+
+/** The vectors that the crates `registry` and `zones` are tested with. */
+const vectors: {
+  records: { key?: string; value: string; instance?: string; problem?: string }[];
+  layouts: { layout: string; value: string; instances: string[] }[];
+} = JSON.parse(
+  readFileSync(
+    new URL("../../../crates/base/registry/tests/vectors.json", import.meta.url),
+    "utf8",
+  ),
+);
+
+function shown({ record }: Entry): string {
+  if (record instanceof Refusal) return record.text;
+  if (!record.endpoint) return "textOnly";
+  return [record.endpoint, record.priority, record.weight, ...record.tags].join(" ");
+}
+
+function readRecord(value: string, key = "web/a"): string | null {
+  const path = fromText(`/skydns/internal/service/${key}`);
+  const entry = new Zones(NO_DNS).entry(path, fromText(value), "");
+  return entry && shown(entry);
+}
 
 test("records are read as the server reads them", () => {
-  for (const [value = "", expected, path = "lan/web/a"] of [
-    ['{"host":"a","port":80}', "a:80 10 100"],
-    ['{"Host":"fd00::1","WEIGHT":5,"priority":0,"x":[{"port":""}]} ', "[fd00::1]:0 10 5"],
-    ['{"host":"a","host":"b","host":null}', "b:0 10 100"],
-    ['{"host":"a","tags":["x,}","é\\n\u202e"]}', "a:0 10 100 x,} é\\n\\xe2\\x80\\xae"],
-    ['{"host":"a","tags":["x",7]}', "a:0 10 100"],
-    ['{"text":"t"}', " 0 0"],
-    ["{}", "noHost"],
-    ...["10.0.0.1:80", "10.0.0.256", "http://a", "a..b", "::g"].map((host) => [
-      `{"host":"${host}"}`,
-      "badHost",
-    ]),
-    ['{"host":"a","port":65536}', "outOfRange"],
-    ['{"host":"a","weight":-1}', "outOfRange"],
-    [`{"text":"${"t".repeat(32_768)}"}`, "largeRecord"],
-    ['{"host":"10.0.0.1"}', "badInstanceKey", `lan/web/${"a".repeat(64)}`],
-    ['{"host":"10.0.0.1","targetstrip":1}', "10.0.0.1:0 10 100", `lan/web/${"a".repeat(64)}`],
-    ['{"host":1}', "needsText"],
-    ['{"port":"80","port":80}', "needsInteger"],
-    ['{"port":80.0}', "needsInteger"],
-    ['{"port":9223372036854775808}', "needsInteger"],
-    ['{"ttl":-1}', "needsSeconds"],
-    ['{"mail":1}', "needsBoolean"],
-    ...["", "oops", "null", "[]", "{} x", "\ufeff{}"].map((value) => [value, "notAnObject"]),
-  ]) {
-    const it = readRecord(path, fromText(value));
-    const found =
-      it instanceof Refusal ? it.text : [it.endpoint, it.priority, it.weight, ...it.tags].join(" ");
-    expect(found, value).toBe(expected);
+  for (const { key, value, instance, problem } of vectors.records)
+    expect.soft(readRecord(value, key), `${key} ${value}`).toBe(instance ?? problem);
+
+  expect(readRecord(`{"text":"${"t".repeat(32_768)}"}`)).toBe("largeRecord");
+  expect(readRecord('{"host":"a","tags":["é\\n\u202e"]}')).toBe("a:0 10 100 é\\n\\xe2\\x80\\xae");
+});
+
+test("other layouts are read as etcdctl reads them", () => {
+  for (const { layout, value, instances } of vectors.layouts) {
+    const registry = REGISTRIES.get(layout);
+    const pair = { key: fromText("k/web/a"), value: fromText(value), lease: "" };
+    const found = registry && servicesIn(registry, fromText("k/"), [pair]);
+    expect
+      .soft(
+        found?.flatMap((it) => it.entries.map(shown)),
+        value,
+      )
+      .toEqual(instances);
   }
 });
 

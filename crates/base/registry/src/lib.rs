@@ -9,6 +9,8 @@
 mod instance;
 mod layout;
 mod status;
+#[cfg(test)]
+mod tests;
 
 pub use instance::{Instance, Zone};
 pub use layout::{Layout, Scheme, UnknownLayout};

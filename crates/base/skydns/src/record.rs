@@ -1,9 +1,8 @@
 //! The JSON in the value of a key.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use serde::de::{Deserializer as _, MapAccess, Visitor};
+use gojson::read::{self, Value as Json};
 
 /// One record. A field that the JSON lacks is zero or empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +34,7 @@ pub struct Record {
 /// Why a value is not a record.
 #[derive(Debug, thiserror::Error)]
 #[error("not a SkyDNS record: {0}")]
-pub struct RecordError(serde_json::Error);
+pub struct RecordError(String);
 
 impl Record {
     /// Reads a record as Go does: field names in any case, `null` for a missing field, and unknown
@@ -44,11 +43,48 @@ impl Record {
     /// # Errors
     /// The value is not a JSON object, or a field has the wrong type.
     pub fn parse(value: &[u8]) -> Result<Self, RecordError> {
-        let text = gojson::replace_broken(value);
-        let mut json = serde_json::Deserializer::from_str(&text);
-        let record = json.deserialize_map(Fields).map_err(RecordError)?;
-        json.end().map_err(RecordError)?;
+        let Json::Object(fields) = read::parse(value).map_err(RecordError)? else {
+            return Err(RecordError("expected a JSON object".to_owned()));
+        };
+
+        let mut record = Self::default();
+        for (name, value) in fields {
+            record.set(&name.to_ascii_lowercase(), value).map_err(|expected| {
+                RecordError(format!("{:?} must be {expected}", name.to_ascii_lowercase()))
+            })?;
+        }
         Ok(record)
+    }
+
+    /// Sets a field. The error says what the field takes.
+    fn set(&mut self, name: &str, value: Json) -> Result<(), &'static str> {
+        match (name, value) {
+            // CoreDNS ignores these fields, so invalid values in them must not invalidate the record.
+            ("tags", Json::List(tags)) => {
+                self.tags =
+                    tags.into_iter().map(text).collect::<Result<_, _>>().unwrap_or_default();
+            }
+            ("meta", Json::Object(meta)) => {
+                let meta = meta.into_iter().map(|(name, value)| text(value).map(|it| (name, it)));
+                self.meta = meta.collect::<Result<_, _>>().unwrap_or_default();
+            }
+            ("tags", _) => self.tags.clear(),
+            ("meta", _) => self.meta.clear(),
+
+            (_, Json::Null) => {}
+            ("host", value) => self.host = text(value)?,
+            ("port", value) => self.port = number(value)?,
+            ("priority", value) => self.priority = number(value)?,
+            ("weight", value) => self.weight = number(value)?,
+            ("text", value) => self.text = text(value)?,
+            ("mail", Json::Boolean(mail)) => self.mail = mail,
+            ("mail", _) => return Err("true or false"),
+            ("ttl", value) => self.ttl = number(value)?,
+            ("targetstrip", value) => self.target_strip = number(value)?,
+            ("group", value) => self.group = text(value)?,
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Writes the record as SkyDNS does, without the fields that are zero or empty.
@@ -78,51 +114,13 @@ impl Record {
     }
 }
 
-struct Fields;
-
-impl<'de> Visitor<'de> for Fields {
-    type Value = Record;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a JSON object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Record, A::Error> {
-        let mut record = Record::default();
-        while let Some(name) = map.next_key::<String>()? {
-            match name.to_ascii_lowercase().as_str() {
-                "host" => read(&mut map, &mut record.host)?,
-                "port" => read(&mut map, &mut record.port)?,
-                "priority" => read(&mut map, &mut record.priority)?,
-                "weight" => read(&mut map, &mut record.weight)?,
-                "text" => read(&mut map, &mut record.text)?,
-                "mail" => read(&mut map, &mut record.mail)?,
-                "ttl" => read(&mut map, &mut record.ttl)?,
-                "targetstrip" => read(&mut map, &mut record.target_strip)?,
-                "group" => read(&mut map, &mut record.group)?,
-                // CoreDNS ignores these fields, so invalid values in them must not invalidate the
-                // record.
-                "tags" => {
-                    record.tags = serde_json::from_value(map.next_value()?).unwrap_or_default()
-                }
-                "meta" => {
-                    record.meta = serde_json::from_value(map.next_value()?).unwrap_or_default()
-                }
-                _ => drop(map.next_value::<serde::de::IgnoredAny>()?),
-            }
-        }
-        Ok(record)
-    }
+fn text(value: Json) -> Result<String, &'static str> {
+    if let Json::Text(text) = value { Ok(text) } else { Err("a string") }
 }
 
-fn read<'de, A: MapAccess<'de>, T: serde::Deserialize<'de>>(
-    map: &mut A,
-    field: &mut T,
-) -> Result<(), A::Error> {
-    if let Some(value) = map.next_value::<Option<T>>()? {
-        *field = value;
-    }
-    Ok(())
+fn number<T: std::str::FromStr>(value: Json) -> Result<T, &'static str> {
+    let Json::Number(digits) = value else { return Err("a number, without quotes") };
+    digits.parse().map_err(|_| "a whole number within its range")
 }
 
 #[cfg(test)]

@@ -220,3 +220,28 @@ fn unescape(mut text: &[u8]) -> Vec<u8> {
         text = rest;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn srv_answers_have_the_instances_of_the_shared_vectors() {
+        let text = include_str!("../../../base/registry/tests/vectors.json");
+        let vectors: Value = serde_json::from_str(text).unwrap();
+        for case in vectors["records"].as_array().unwrap() {
+            let path = format!("/internal/service/{}", case["key"].as_str().unwrap_or("web/a"));
+            let value = case["value"].as_str().unwrap();
+            let (parsed, _) = Parsed::read(path.as_bytes(), 2, value.as_bytes(), 0);
+
+            let found =
+                parsed.target.map(|it| format!(":{} {} {}", it.port, it.priority, it.weight));
+            match (case["instance"].as_str(), found) {
+                (Some(instance), Some(found)) => assert!(instance.contains(&found), "{case}"),
+                (instance, found) => assert_eq!(instance, found.as_deref(), "{case}"),
+            }
+        }
+    }
+}
