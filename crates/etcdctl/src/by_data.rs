@@ -44,14 +44,14 @@ pub(crate) enum Topic {
 /// Returns the command line for v2 if v2 answers. `call` is the command of v3. With `leans_to_v3`,
 /// it is spelled as only v3 allows, so v2 answers only if it has what is in question.
 pub(crate) fn ask(
-    call: &mut Call,
+    call: &Call,
     topic: Topic,
     leans_to_v3: bool,
 ) -> Result<Option<Vec<OsString>>, Stop> {
     let mut for_v2 = None;
     crate::runtime::run(async {
         let needs_user = matches!(topic, Topic::Get | Topic::Watch);
-        let Some((client, full)) = session::probe(call, needs_user).await? else { return Ok(()) };
+        let Some((client, full)) = session::probe(call, needs_user).await else { return Ok(()) };
         let key = call.bytes(0);
 
         let verdict = match topic {
@@ -172,8 +172,8 @@ async fn of_watch(client: &Client, call: &Call, key: &[u8]) -> Result<Verdict, E
 
 /// Runs beside the watch of v3. The first change in v2 ends the program, as in the command of v2
 /// or with a conflict.
-async fn follow_v2(mut call: Call, key: &[u8]) -> Result<(), Stop> {
-    let Some((client, _)) = session::probe(&mut call, true).await? else { return Ok(()) };
+async fn follow_v2(call: Call, key: &[u8]) -> Result<(), Stop> {
+    let Some((client, _)) = session::probe(&call, true).await else { return Ok(()) };
     let Ok(v2) = client.v2_as_user() else { return Ok(()) };
     let mut watcher = v2.keys().watch(key, Watch::default());
 

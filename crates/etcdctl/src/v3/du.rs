@@ -49,7 +49,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     let is_past = call.flags.number("rev") > 0;
     if is_past && call.flags.is("v2") {
-        return Err(Stop::error(BAD_ARGUMENTS, "--v2 cannot be combined with --rev"));
+        return Err(Stop::error(BAD_ARGUMENTS, "v2 keys have no revisions"));
     }
 
     let prefix = call.bytes(0);

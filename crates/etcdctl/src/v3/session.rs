@@ -5,7 +5,7 @@
 use std::future::Future;
 use std::io::IsTerminal as _;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cli::{Call, Stop, TlsFlags, connection_hint, note};
@@ -47,6 +47,9 @@ const OTHER_VARIABLES: &[&str] = &[
     "ETCDCTL_KEY_FILE=",
     "ETCDCTL_CA_FILE=",
 ];
+
+/// The user's password from a terminal or a pipe, which give it only once.
+static PASSWORD: OnceLock<Result<String, String>> = OnceLock::new();
 
 /// A call of a command that sends requests to a cluster.
 pub(crate) struct Session {
@@ -152,36 +155,20 @@ fn is_snapshot(call: &Call) -> bool {
 
 /// Creates a client for the requests that choose the API, and returns it with the call and its
 /// variables. Returns `None` if an option is wrong, which the command itself then reports.
-///
-/// A terminal or a pipe gives the password only once, so it is added to `call`.
-pub(crate) async fn probe(
-    call: &mut Call,
-    needs_user: bool,
-) -> Result<Option<(Client, Call)>, Stop> {
+pub(crate) async fn probe(call: &Call, needs_user: bool) -> Option<(Client, Call)> {
     let mut full = call.clone();
     let found = full.read_environment("ETCDCTL_", std::env::vars_os());
     if !found.shadowed.is_empty() || !found.refused.is_empty() {
-        return Ok(None);
+        return None;
     }
 
-    let mut anonymous = full.clone();
-    anonymous.globals.set_text("user", "");
-    let Ok(mut config) = config(&anonymous).await else { return Ok(None) };
-    config.user = if needs_user { user(&full, "", "Password: ")? } else { None };
-
-    let is_typed =
-        full.globals.text("password").is_some() || full.globals.string("user").contains(':');
-    if let Some(User::Password { password, .. }) = &config.user
-        && !is_typed
-        && password_source(&full).is_none()
-    {
-        call.globals.set_text("password", password);
-        full.globals.set_text("password", password);
+    let mut own = full.clone();
+    if !needs_user {
+        own.globals.set_text("user", "");
     }
-
-    let Ok(client) = client(&full, config) else { return Ok(None) };
+    let client = client(&own, config(&own).await.ok()?).ok()?;
     let client = advice::with_outage_hints(&client, TlsFlags::V3);
-    Ok(Some((client.with_time_limit(full.globals.time("command-timeout")), full)))
+    Some((client.with_time_limit(full.globals.time("command-timeout")), full))
 }
 
 impl Session {
@@ -327,13 +314,16 @@ pub(crate) fn user(call: &Call, prefix: &str, prompt: &str) -> Result<Option<Use
     let (name, password) = match name.split_once(':') {
         _ if !given.is_empty() => (name, given),
         Some((name, password)) => (name.to_owned(), password.to_owned()),
-        None if prefix.is_empty() && !flags.string("password-file").is_empty() => {
-            let password = read_password(&flags.string("password-file"));
-            (name, password.map_err(|error| Stop::error(FAILED, error))?)
-        }
         None => {
-            let asked = cli::ask_password(prompt);
-            (name, asked.map_err(|error| Stop::error(FAILED, error))?)
+            let path =
+                if prefix.is_empty() { flags.string("password-file") } else { String::new() };
+            let read = || match path.as_str() {
+                "" => cli::ask_password(prompt).map_err(|error| error.to_string()),
+                path => read_password(path),
+            };
+            let is_repeatable = !prefix.is_empty() || Path::new(&path).is_file();
+            let password = if is_repeatable { read() } else { PASSWORD.get_or_init(read).clone() };
+            (name, password.map_err(|error| Stop::error(FAILED, error))?)
         }
     };
     // Like Go's client, requests no auth token if the password is empty.

@@ -111,7 +111,8 @@ impl V3 {
         }
 
         // The timeout can fire in the member or in the client; both get the same message.
-        if error.is_passing() || error.kind() == ErrorKind::Timeout {
+        let is_timeout = matches!(error, Error::DeadlineExceeded { .. });
+        if error.is_passing() || is_timeout || error.kind() == ErrorKind::Timeout {
             let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
             return outage(&self.client.endpoints().join(", "), &cause);
         }
