@@ -1,10 +1,9 @@
 /** Members, their load, and maintenance. Fields are those of the JSON, which omits zeros. */
 
 import { signal } from "@preact/signals";
-import type { MessageName } from "../messages";
 import { type Bytes, fromBase64, toArray, toBase64 } from "../model/bytes";
 import { Refusal } from "../model/refusal";
-import { call, ServerError, stream } from "./http";
+import { call, stream, whyRefused } from "./http";
 import { rightsIn, type StoreName } from "./session";
 
 export type Alarm = "NOSPACE" | "CORRUPT";
@@ -136,13 +135,13 @@ const HEALTH_TIMEOUT_MS = 15_000;
 const COUNTED_SPANS_MAX = 20;
 
 /** The cluster's reasons to refuse a change of its members, with the advice for each. */
-const MEMBER_ADVICE: [RegExp, MessageName][] = [
-  [/unhealthy cluster|not enough started members/, "tooFewConnected"],
-  [/in sync with leader/, "learnerBehind"],
-  [/too many learner/, "tooManyLearners"],
-  [/Peer URLs already exists/, "peerUrlTaken"],
-  [/URLs are invalid/, "badPeerUrl"],
-];
+const MEMBER_ADVICE = [
+  "tooFewConnected",
+  "learnerBehind",
+  "tooManyLearners",
+  "peerUrlTaken",
+  "badPeerUrl",
+] as const;
 
 let [asked, answered] = [0, 0];
 
@@ -251,7 +250,7 @@ export const fillOf = (member: Member): number =>
 /** Drops all history, shrinks this member's file and disarms the alarm, if that makes room. */
 export async function freeSpace(signal: AbortSignal): Promise<void> {
   await compact((await cluster()).revision, signal).catch((error) => {
-    if (!(error instanceof ServerError && /compacted/.test(error.message))) throw error;
+    if (whyRefused(error) !== "compacted") throw error;
   });
   await defragment(signal);
   // The other members compact a moment later. Until then, a write would raise their alarm again.
@@ -282,8 +281,7 @@ export const makeLeader = (id: string): Promise<unknown> =>
 
 function changeMembers<T>(method: string, request: object): Promise<T> {
   return call<T>(method, request).catch((error) => {
-    const isMeant = ([text]: [RegExp, MessageName]) => text.test(error.message);
-    const advice = error instanceof ServerError && MEMBER_ADVICE.find(isMeant)?.[1];
+    const advice = MEMBER_ADVICE.find((reason) => reason === whyRefused(error));
     throw advice ? new Refusal(advice) : error;
   });
 }

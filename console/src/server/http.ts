@@ -2,6 +2,7 @@
 
 import { fromText, toBase64 } from "../model/bytes";
 import { Refusal } from "../model/refusal";
+import { type Reason, reasonOf } from "./reasons";
 import { refusalOf, type Waiting } from "./waiting";
 
 export interface Login {
@@ -12,12 +13,18 @@ export interface Login {
 /** An answer with an error. `code` is gRPC's, or v2's `errorCode`. */
 export class ServerError extends Error {
   readonly code: number;
+  readonly reason: Reason | undefined;
 
   constructor(message: string, code: number) {
     super(message);
     this.code = code;
+    this.reason = reasonOf(message);
   }
 }
+
+/** Why a member has refused a request, if the console knows that reason. */
+export const whyRefused = (error: unknown): Reason | undefined =>
+  error instanceof ServerError ? error.reason : undefined;
 
 interface ErrorBody {
   message?: string;
@@ -33,7 +40,6 @@ const AUTHORIZATION = "etch-authorization";
 const TOKEN = "etch-token";
 /** A member answers or gives up within some seconds, unless it is frozen or cut off. */
 const TIMEOUT_MS = 30_000;
-const STALE_LOGIN = /invalid auth token|user name is empty|revision of auth store is old/;
 
 /** The token outlives a reload of this tab. Passwords are kept in memory only. */
 export const credentials = {
@@ -52,8 +58,7 @@ export const credentials = {
 /** Set when a request finds no member, so that the views also recover from a short outage. */
 export const connection = { wasLost: false };
 
-export const isStaleLogin = (error: unknown): boolean =>
-  error instanceof ServerError && STALE_LOGIN.test(error.message);
+export const isStaleLogin = (error: unknown): boolean => whyRefused(error) === "staleLogin";
 
 export async function authenticate(login: Login): Promise<void> {
   const response = await send("v3/auth/authenticate", {
@@ -77,8 +82,7 @@ export async function renewToken(): Promise<boolean> {
   }
 }
 
-export const isRefusedLogin = (error: unknown): boolean =>
-  error instanceof ServerError && /authentication (failed|is not enabled)/.test(error.message);
+export const isRefusedLogin = (error: unknown): boolean => whyRefused(error) === "refusedLogin";
 
 /** Calls a method of the v3 API. Without a signal of its own, the call has a time limit. */
 export async function call<T>(method: string, request: object = {}, signal?: AbortSignal) {
@@ -151,11 +155,11 @@ async function send(path: string, init: RequestInit): Promise<Response> {
   const { status } = response;
   if (status === 502 || (status > 502 && !text.startsWith("{"))) offline();
   if (isFromProxy) throw new Refusal(status === 413 ? "proxyTooLarge" : "proxyRefused", { status });
-  if (text.startsWith('{"message":"etch: wrong token')) throw new Refusal("wrongToken");
-  if (text.startsWith('{"message":"etch: the console takes no requests from other sites'))
-    throw new Refusal("proxyReplacesHost");
   const body: ErrorBody = text.startsWith("{") ? JSON.parse(text) : { message: text };
-  throw body.waiting ? refusalOf(body.waiting) : errorOf(body);
+  if (body.waiting) throw refusalOf(body.waiting);
+  const error = errorOf(body);
+  const { reason } = error;
+  throw reason === "wrongToken" || reason === "proxyReplacesHost" ? new Refusal(reason) : error;
 }
 
 async function json<T>(response: Response): Promise<T> {

@@ -2,7 +2,7 @@
 
 import { Refusal } from "../model/refusal";
 import { ACCOUNTS } from "./accounts";
-import { call, credentials, isRefusedLogin, type Login } from "./http";
+import { call, credentials, isRefusedLogin, type Login, whyRefused } from "./http";
 import { rightsIn, type StoreName, signIn } from "./session";
 
 /** The gRPC status of a method that the server does not have. */
@@ -39,8 +39,7 @@ export async function changeOwnPassword(
   // etcd's own API lets only root change passwords.
   await call("etch/change-password", { password: current, new_password: password }).catch(
     (error) => {
-      const isUnsupported =
-        error?.code === UNIMPLEMENTED || /^(404 page )?not found/i.test(error?.message);
+      const isUnsupported = error?.code === UNIMPLEMENTED || whyRefused(error) === "unknownMethod";
       throw isUnsupported ? new Refusal("passwordNeedsRoot") : error;
     },
   );

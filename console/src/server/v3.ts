@@ -4,7 +4,7 @@ import { type Bytes, fromBase64, NO_BYTES, toBase64 } from "../model/bytes";
 import { limiter } from "../model/limits";
 import { only, type Span } from "../model/spans";
 import type { Item } from "./browse";
-import { call, credentials, request, ServerError } from "./http";
+import { call, credentials, request, whyRefused } from "./http";
 import { session } from "./session";
 import type { Change, Step, Store, Stored, Written } from "./store";
 
@@ -19,6 +19,8 @@ interface PairJson {
 const CHANGE_OVERHEAD_BYTES = 64;
 /** Each operation may return a value, so a member's higher limit would allow huge answers. */
 const OPERATIONS_MAX = 128;
+/** In base64, this stays below nginx's default limit of 1 MiB for a request. */
+const BATCH_BYTES_MAX = 640 << 10;
 const LISTED_KEYS = 5000;
 
 interface TxnJson {
@@ -166,7 +168,10 @@ function grouped<T>(all: T[], cost: (one: T) => [number, number]): T[][] {
     const [operations, bytes] = cost(one);
     if (operations > operationsLeft || bytes > bytesLeft) {
       groups.push([]);
-      [operationsLeft, bytesLeft] = [Math.min(maxTxnOps, OPERATIONS_MAX), maxRequestBytes / 2];
+      [operationsLeft, bytesLeft] = [
+        Math.min(maxTxnOps, OPERATIONS_MAX),
+        Math.min(maxRequestBytes / 2, BATCH_BYTES_MAX),
+      ];
     }
     groups.at(-1)?.push(one);
     operationsLeft -= operations;
@@ -176,5 +181,4 @@ function grouped<T>(all: T[], cost: (one: T) => [number, number]): T[][] {
 }
 
 /** Whether a read has failed because its revision is no longer kept. */
-export const isCompacted = (error: unknown): boolean =>
-  error instanceof ServerError && error.message.includes("has been compacted");
+export const isCompacted = (error: unknown): boolean => whyRefused(error) === "compacted";

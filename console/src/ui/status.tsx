@@ -3,29 +3,29 @@
 import type { ComponentChildren } from "preact";
 import { type MessageName, t } from "../messages";
 import { Refusal } from "../model/refusal";
-import { isStaleLogin } from "../server/http";
+import { isStaleLogin, whyRefused } from "../server/http";
 import { reloadViews, session } from "../server/session";
 import type { Loaded } from "./hooks";
 import { Notice } from "./layout";
 
-/** The server's texts for which there is advice. */
-const ADVICE: [RegExp, MessageName][] = [
-  [/permission denied$|Insufficient credentials/, "denied"],
-  [/space exceeded/, "noSpace"],
-  [/too large|larger than max/, "tooLarge"],
-  [/has been compacted|outdated and cleared/, "compacted"],
-  [/timed out|no leader|leader changed|server stopped/, "unavailable"],
-  [/not supported for learner/, "learner"],
-  [/root user does not have root role/, "rootLacksRole"],
-  [/requested lease not found/, "leaseGone"],
-  [/^etch: (regex|the pattern|Compiled)/, "badPattern"],
-];
+/** The reasons for which there is advice. */
+const ADVICE = [
+  "denied",
+  "noSpace",
+  "tooLarge",
+  "compacted",
+  "unavailable",
+  "learner",
+  "rootLacksRole",
+  "leaseGone",
+  "badPattern",
+] as const;
 
 export function explain(error: unknown): string {
   if (error instanceof Refusal) return t(error.text, error.values);
   if (isStaleLogin(error)) return t("sessionEnded");
   const reason = error instanceof Error ? error.message : String(error);
-  const advice = ADVICE.find(([text]) => text.test(reason))?.[1] ?? "refused";
+  const advice = ADVICE.find((known) => known === whyRefused(error)) ?? "refused";
   return t(advice, { reason: reason.replace(/^etc(h|dserver): /, "") });
 }
 
