@@ -201,10 +201,11 @@ fn report_bad_settings(error: &ConfigError, format: Format) -> ExitCode {
     let sink = &Sink::early(format);
     let text = error.to_string();
     match error {
-        ConfigError::Syntax(_) | ConfigError::NotSupported { .. } => {
+        ConfigError::Syntax(..) | ConfigError::NotSupported { .. } => {
             let _ = writeln!(std::io::stderr(), "{}", text.trim_end());
-            let problem = text.lines().next().unwrap_or_default();
-            if let Some(hint) = commands::with_server_flags().suggest_flag(problem) {
+            if let ConfigError::Syntax(_, flag) = error
+                && let Some(hint) = commands::with_server_flags().explain_flag(flag)
+            {
                 cli::hint(&hint);
             }
         }

@@ -9,6 +9,9 @@ pub enum Failure {
     /// The TLS handshake failed. The request was not sent.
     #[error("{0}")]
     Tls(String),
+    /// The URLs of a member lead to other servers. The request was not sent.
+    #[error("{0}")]
+    WrongMember(String),
     /// The connection was reset.
     #[error("{0}")]
     Reset(String),
@@ -43,7 +46,7 @@ pub enum Failure {
 impl Failure {
     /// Whether the request was certainly not executed.
     pub(crate) fn is_unsent(&self) -> bool {
-        matches!(self, Self::Dial(_) | Self::Tls(_))
+        matches!(self, Self::Dial(_) | Self::Tls(_) | Self::WrongMember(_))
     }
 
     #[cfg(feature = "v2")]

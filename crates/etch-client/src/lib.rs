@@ -20,6 +20,7 @@ mod http_proxy;
 mod identity;
 mod network_text;
 mod owned_task;
+mod reason;
 #[cfg(feature = "srv")]
 mod srv;
 mod test_server;
@@ -31,6 +32,7 @@ pub use credentials::{Credentials, PasswordSource};
 pub use endpoint::{Endpoint, EndpointError};
 pub use failure::Failure;
 pub use http_proxy::HttpProxy;
+pub use reason::Reason;
 #[cfg(feature = "srv")]
 pub use srv::{SrvError, SrvRecord, discover, discover_records, discover_service};
 pub use test_server::TestServer;

@@ -345,10 +345,7 @@ fn expiry(certificate: &Certificate, users: &[Member<'_>], has_expired: bool) ->
 fn archive(writer: Member<'_>, progress: &ArchiveProgress) -> Finding {
     let ArchiveProgress { url, error, safe_unix_ms, .. } = progress;
 
-    // The archive may hold the data of several clusters, so that a restore would not pick this
-    // cluster's data. `ArchiveProgress` has no field for this case, so the case is recognised by
-    // the first words of the error message from the member that writes the archive.
-    if error.starts_with("several histories") {
+    if progress.is_ambiguous {
         return draft("archive-ambiguous", Warning, &[writer])
             .cause("a restore from the archive would not take this cluster's history")
             .url(url)

@@ -3,6 +3,10 @@
 //! Source:     decision 0055.
 
 use cli::{Call, Stop, TlsFlags, connection_hint};
+use etch_client::v2::Error;
+use etch_client::{Failure, Reason};
+
+use super::stop::Misuse;
 
 const LOG_IN: &str = "auth is enabled: put --username NAME:PASSWORD before the command, with a \
                       user whose roles allow this";
@@ -11,42 +15,53 @@ const NO_RESPONSE: &str = "the member is slow, or its cluster has no majority: c
 const NO_V2: &str = "the endpoint does not serve the v2 API: give a client URL (port 2379 by \
                      default, not 2380) of a member with --enable-v2, or use the v3 commands";
 
-/// Error message fragments and their hints. The first matching row wins.
-const HINTS: &[(&str, &str)] = &[
-    ("Insufficient credentials", LOG_IN),
-    ("unexpected status code 401", LOG_IN),
-    ("exceeded header timeout", NO_RESPONSE),
-    ("context deadline exceeded", NO_RESPONSE),
-    (
-        "has no leader",
-        "a cluster has a leader only while a majority of its members is running: `etcdctl \
-         cluster-health` shows their state; if all are running, check the member's log",
-    ),
-    ("response is invalid json", NO_V2),
-    ("unexpected status code 404", NO_V2),
-    ("unexpected status code 400", "if the member uses TLS, start the endpoint with https://"),
-    ("No root user available", "create it first: `etcdctl user add root`"),
-    ("Couldn't find a member", "`etcdctl member list` shows the IDs"),
-    ("No such member", "`etcdctl member list` shows the IDs"),
-];
-
-/// Fragments of the messages for missing or extra arguments.
-const MISUSES: &[&str] =
-    &[" required\n", "Provide a", "Please provide a", "No arguments accepted", "URL scheme"];
+const NO_LEADER: &str = "a cluster has a leader only while a majority of its members is running: \
+                         `etcdctl cluster-health` shows their state; if all are running, check \
+                         the member's log";
 
 /// Adds a hint to the error of a command, unless it has one.
 pub(super) fn explain(call: &Call, stop: Stop) -> Stop {
-    let text = stop.text();
-    // A keys API error states its cause, and ends with a key, which may contain any text.
-    let is_about_key = text.starts_with("Error:  1") && !text.starts_with("Error:  110");
-    if stop.has_hint() || is_about_key {
+    if stop.has_hint() {
         return stop;
     }
-    let known =
-        HINTS.iter().find(|(part, _)| text.contains(part)).map(|(_, hint)| (*hint).to_owned());
-    let usage = || MISUSES.iter().any(|part| text.contains(part)).then(|| call.usage("etcdctl"));
-    let hints = [connection_hint(text, TlsFlags::V2), known];
-    let hints: Vec<String> = hints.into_iter().flatten().collect();
-    let usage = if hints.is_empty() { usage() } else { None };
-    stop.with_hints(hints).with_hints(usage)
+    if stop.causes::<Misuse>().next().is_some() {
+        return stop.with_hint(&call.usage("etcdctl"));
+    }
+
+    let hints: Vec<String> = stop.causes().flat_map(of_error).flatten().collect();
+    stop.with_hints(hints)
+}
+
+fn of_error(error: &Error) -> [Option<String>; 2] {
+    let failures = match error {
+        Error::Unavailable(failures) => &failures.0[..],
+        Error::Failed(failure) => std::slice::from_ref(failure),
+        _ => &[],
+    };
+    let known = match error {
+        Error::DeadlineExceeded => Some(NO_RESPONSE),
+        Error::InvalidJson | Error::Status(404) => Some(NO_V2),
+        Error::Status(400) => Some("if the member uses TLS, start the endpoint with https://"),
+        _ if failures.iter().any(|it| matches!(it, Failure::HeaderTimeout(_))) => Some(NO_RESPONSE),
+        _ if failures.iter().any(|it| matches!(it, Failure::NoLeader(_))) => Some(NO_LEADER),
+        _ => None,
+    };
+
+    // A refusal may end with a key, which can contain any text.
+    let is_refusal = matches!(error, Error::Key(_) | Error::Refused(_));
+    let connection = connection_hint(&error.to_string(), TlsFlags::V2).filter(|_| !is_refusal);
+    [connection, known.map(str::to_owned).or_else(|| of_reason(error.reason()?))]
+}
+
+pub(super) fn of_reason(reason: Reason) -> Option<String> {
+    let hint = match reason {
+        Reason::NoLogin => LOG_IN,
+        Reason::NoRootUser => "create it first: `etcdctl user add root`",
+        Reason::MemberNotFound => "`etcdctl member list` shows the IDs",
+        Reason::TooLargeForProxy => {
+            "send less, or raise the proxy's limit for requests, such as nginx's client_max_body_size"
+        }
+        _ => return None,
+    };
+    Some(hint.to_owned())
 }

@@ -9,6 +9,7 @@ use etch_client::v2::Client;
 use etch_client::{Config, HttpProxy};
 
 use super::session::{self, Call};
+use super::stop::{misused, refused};
 use crate::{global_flags, open_access};
 
 pub(crate) const COMMAND: Command =
@@ -24,7 +25,7 @@ const ENABLE: Command = Command::new(
 
 async fn enable(call: &Call) -> Result<(), Stop> {
     let client = connect(call).await?;
-    call.in_time(client.enable_auth()).await.map_err(Stop::plain)?;
+    call.in_time(client.enable_auth()).await.map_err(refused)?;
     print("Authentication Enabled\n")?;
     open_access::warn(v3_config(call, &client)).await;
     Ok(())
@@ -54,13 +55,13 @@ const DISABLE: Command = Command::new(
 
 async fn disable(call: &Call) -> Result<(), Stop> {
     let client = connect(call).await?;
-    call.in_time(client.disable_auth()).await.map_err(Stop::plain)?;
+    call.in_time(client.disable_auth()).await.map_err(refused)?;
     print("Authentication Disabled\n")
 }
 
 async fn connect(call: &Call) -> Result<Client, Stop> {
     if !call.arguments.is_empty() {
-        return Err(Stop::plain("No arguments accepted"));
+        return Err(misused("No arguments accepted"));
     }
     call.connect_for_auth().await
 }

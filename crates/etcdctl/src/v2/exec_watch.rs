@@ -16,7 +16,7 @@ use supervisor::{Process, Scope};
 use tokio::sync::Semaphore;
 
 use super::session::{self, Call};
-use super::stop::{FAILED, SERVER, argument, failed};
+use super::stop::{FAILED, SERVER, failed};
 use super::watch::{self, AFTER_INDEX};
 
 /// Maximum number of commands that run at the same time. At this limit the watch pauses; the server
@@ -43,7 +43,7 @@ pub(crate) const COMMAND: cli::Command = cli::Command::new(
 /// Runs the command for each changed key. Changes of directories are only reported.
 async fn run(call: &Call) -> Result<(), Stop> {
     let (key, command) = split(&call.arguments, call.separator)
-        .ok_or_else(|| argument("key and command to exec required"))?;
+        .ok_or_else(|| super::stop::missing("key and command to exec"))?;
     let mut watcher = watch::begin(call, key.as_bytes()).await?;
     let slots = Arc::new(Semaphore::new(RUNNING_MAX as usize));
     let (all, runtime) = (Arc::clone(&slots), tokio::runtime::Handle::current());

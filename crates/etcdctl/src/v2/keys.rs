@@ -252,7 +252,7 @@ fn input() -> Result<Vec<u8>, Stop> {
     let mut value = Vec::new();
     let read = std::io::stdin().lock().take(VALUE_MAX_BYTES + 1).read_to_end(&mut value);
     if read.is_err() || value.is_empty() {
-        return Err(argument("value required"));
+        return Err(super::stop::missing("value"));
     }
     if value.len() as u64 > VALUE_MAX_BYTES {
         return Err(argument(&format!("value is larger than {VALUE_MAX_BYTES} bytes")));

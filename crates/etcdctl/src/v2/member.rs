@@ -4,9 +4,12 @@
 
 use cli::{Command, Stop, escape, note, print};
 use config::EndpointUrl;
+use etch_client::Reason;
 use etch_client::v2::{Client, Error, Failure, Member};
 
+use super::advice;
 use super::session::{self, Call};
+use super::stop::{misused, refused};
 use crate::lone_member;
 
 pub(crate) const COMMAND: Command =
@@ -18,13 +21,14 @@ const LIST: Command = Command::new("list", "", "list the members of the cluster"
 
 async fn list(call: &Call) -> Result<(), Stop> {
     if !call.arguments.is_empty() {
-        return Err(Stop::plain("No arguments accepted"));
+        return Err(misused("No arguments accepted"));
     }
     let client = call.connect().await?;
-    let members = call.in_time(client.members()).await.map_err(Stop::plain)?;
+    let members = call.in_time(client.members()).await.map_err(refused)?;
     let leader = call.in_time(client.leader()).await;
-    let leader =
-        leader.map_err(|error| Stop::plain(format_args!("Failed to get leader:  {error}")))?;
+    let leader = leader.map_err(|error| {
+        Stop::plain(format_args!("Failed to get leader:  {error}")).caused_by(error)
+    })?;
     let lines: Vec<String> =
         members.iter().map(|member| escape(line(member, &leader).as_bytes()) + "\n").collect();
     print(&lines.concat())
@@ -47,7 +51,7 @@ const ADD: Command =
 
 async fn add(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 2 {
-        return Err(Stop::plain("Provide a name and a single member peerURL"));
+        return Err(misused("Provide a name and a single member peerURL"));
     }
     let (name, urls) = (call.arg(0), peer_urls(&[&call.arg(1)])?);
     let client = call.connect().await?;
@@ -60,7 +64,7 @@ async fn add(call: &Call) -> Result<(), Stop> {
         Err(error) => return Err(refusal(call, &client, error, |error| Stop::plain(error)).await),
     };
     print(&format!("Added member named {name} with ID {} to cluster\n", added.id))?;
-    let members = call.in_time(client.members()).await.map_err(Stop::plain)?;
+    let members = call.in_time(client.members()).await.map_err(refused)?;
     let cluster: Vec<String> = members
         .iter()
         .flat_map(|member| {
@@ -81,17 +85,20 @@ const REMOVE: Command =
 
 async fn remove(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 1 {
-        return Err(Stop::plain("Provide a single member ID"));
+        return Err(misused("Provide a single member ID"));
     }
     let id = call.arg(0);
     let client = call.connect().await?;
     let members = call.in_time(client.members()).await.map_err(|error| {
         Stop::plain(format_args!("Error while verifying ID against known members: {error}"))
+            .caused_by(error)
     })?;
     if !members.iter().any(|member| member.id == id) {
         let hints = members.iter().filter(|member| !id.is_empty() && member.name == id).map(hint);
         let missing = format!("Couldn't find a member in the cluster with an ID of {id}.");
-        return Err(Stop::plain(missing).after(&hints.collect::<String>()));
+        return Err(Stop::plain(missing)
+            .after(&hints.collect::<String>())
+            .with_hints(advice::of_reason(Reason::MemberNotFound)));
     }
     if let Err(error) = call.in_time(client.remove_member(&id)).await {
         let text = |error: &Error| {
@@ -123,7 +130,7 @@ const UPDATE: Command = Command::new(
 
 async fn update(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 2 {
-        return Err(Stop::plain(
+        return Err(misused(
             "Provide an ID and a list of comma separated peerURL (0xabcd \
              http://example.com,http://example1.com)",
         ));
@@ -143,7 +150,7 @@ async fn update(call: &Call) -> Result<(), Stop> {
 fn peer_urls(texts: &[&str]) -> Result<Vec<String>, Stop> {
     let mut urls = Vec::new();
     for text in texts {
-        urls.push(EndpointUrl::parse(text).map_err(Stop::plain)?.as_str().to_owned());
+        urls.push(EndpointUrl::parse(text).map_err(misused)?.as_str().to_owned());
     }
     urls.sort_unstable();
     Ok(urls)
@@ -161,9 +168,9 @@ async fn refusal(
     text: impl Fn(&Error) -> Stop,
 ) -> Stop {
     let is_refusal = |failure: &Failure| matches!(failure, Failure::NoLeader(_));
-    let Error::Unavailable(failures) = &mut error else { return text(&error) };
+    let Error::Unavailable(failures) = &mut error else { return text(&error).caused_by(error) };
     if !failures.0.iter().any(is_refusal) || call.in_time(client.leader()).await.is_err() {
-        return text(&error);
+        return text(&error).caused_by(error);
     }
     for failure in &mut failures.0 {
         if let Failure::NoLeader(endpoint) = failure {

@@ -6,6 +6,7 @@ use cli::{Command, Flag, Kind, Stop, escape, print};
 use etch_client::v2::{Access, Client, canonical_path};
 
 use super::session::{self, Call};
+use super::stop::{misused, refused};
 
 pub(crate) const COMMAND: Command = Command::group(
     "role",
@@ -29,7 +30,7 @@ async fn add(call: &Call) -> Result<(), Stop> {
     if call.in_time(client.role(&name)).await.is_ok() {
         return Err(Stop::plain(format_args!("Role {name} already exists")));
     }
-    call.in_time(client.add_role(&name)).await.map_err(Stop::plain)?;
+    call.in_time(client.add_role(&name)).await.map_err(refused)?;
     print(&format!("Role {name} created\n"))
 }
 
@@ -40,7 +41,7 @@ const GET: Command =
 
 async fn get(call: &Call) -> Result<(), Stop> {
     let (client, name) = client_and_name(call).await?;
-    let role = call.in_time(client.role(&name)).await.map_err(Stop::plain)?;
+    let role = call.in_time(client.role(&name)).await.map_err(refused)?;
     let lines = |paths: &[String]| {
         paths.iter().map(|path| format!("\t{}\n", escape(path.as_bytes()))).collect::<String>()
     };
@@ -53,10 +54,10 @@ const LIST: Command =
 
 async fn list(call: &Call) -> Result<(), Stop> {
     if !call.arguments.is_empty() {
-        return Err(Stop::plain("No arguments accepted"));
+        return Err(misused("No arguments accepted"));
     }
     let client = call.connect_for_auth().await?;
-    let roles = call.in_time(client.roles()).await.map_err(Stop::plain)?;
+    let roles = call.in_time(client.roles()).await.map_err(refused)?;
     print(&roles.iter().map(|role| escape(role.name.as_bytes()) + "\n").collect::<String>())
 }
 
@@ -65,7 +66,7 @@ const REMOVE: Command =
 
 async fn remove(call: &Call) -> Result<(), Stop> {
     let (client, name) = client_and_name(call).await?;
-    call.in_time(client.remove_role(&name)).await.map_err(Stop::plain)?;
+    call.in_time(client.remove_role(&name)).await.map_err(refused)?;
     print(&format!("Role {name} removed\n"))
 }
 
@@ -77,8 +78,8 @@ const GRANT: Command =
 async fn grant(call: &Call) -> Result<(), Stop> {
     let (path, access) = path_and_access(call)?;
     let (client, name) = client_and_name(call).await?;
-    call.in_time(client.role(&name)).await.map_err(Stop::plain)?;
-    call.in_time(client.grant_path(&name, &path, access)).await.map_err(Stop::plain)?;
+    call.in_time(client.role(&name)).await.map_err(refused)?;
+    call.in_time(client.grant_path(&name, &path, access)).await.map_err(refused)?;
     print(&format!("Role {name} updated\n"))
 }
 
@@ -90,8 +91,8 @@ const REVOKE: Command =
 async fn revoke(call: &Call) -> Result<(), Stop> {
     let (path, access) = path_and_access(call)?;
     let (client, name) = client_and_name(call).await?;
-    call.in_time(client.role(&name)).await.map_err(Stop::plain)?;
-    call.in_time(client.revoke_path(&name, &path, access)).await.map_err(Stop::plain)?;
+    call.in_time(client.role(&name)).await.map_err(refused)?;
+    call.in_time(client.revoke_path(&name, &path, access)).await.map_err(refused)?;
     print(&format!("Role {name} updated\n"))
 }
 
@@ -114,7 +115,7 @@ fn path_and_access(call: &Call) -> Result<(String, Access), Stop> {
 
 async fn client_and_name(call: &Call) -> Result<(Client, String), Stop> {
     if call.arguments.len() != 1 {
-        return Err(Stop::plain("Please provide a role name"));
+        return Err(misused("Please provide a role name"));
     }
     Ok((call.connect_for_auth().await?, call.arg(0)))
 }

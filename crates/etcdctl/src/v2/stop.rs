@@ -30,5 +30,23 @@ pub(crate) fn failed(code: i32, error: &Error) -> Stop {
         text.push_str(&unavailable.detail());
         text.push('\n');
     }
-    Stop::new(code, text)
+    Stop::new(code, text).caused_by(error.clone())
+}
+
+/// The error for a failed request of `member`, `user`, `role` or `auth`.
+pub(crate) fn refused(error: Error) -> Stop {
+    Stop::plain(&error).caused_by(error)
+}
+
+/// Marks an error about missing or extra arguments, which is followed by the command's usage.
+pub(crate) struct Misuse;
+
+/// The error of `member`, `user`, `role` or `auth` for wrong arguments.
+pub(crate) fn misused(text: impl std::fmt::Display) -> Stop {
+    Stop::plain(text).caused_by(Misuse)
+}
+
+/// The error of a key command for a missing argument.
+pub(crate) fn missing(what: &str) -> Stop {
+    argument(&format!("{what} required")).caused_by(Misuse)
 }

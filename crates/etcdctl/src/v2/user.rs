@@ -6,6 +6,7 @@ use cli::{Command, Flag, Kind, Stop, ask_password, escape, print};
 use etch_client::v2::{Client, Credentials};
 
 use super::session::{self, Call, credentials};
+use super::stop::{misused, refused};
 
 pub(crate) const COMMAND: Command = Command::group(
     "user",
@@ -27,7 +28,7 @@ async fn add(call: &Call) -> Result<(), Stop> {
 
     let (client, name) = client_and_name(call).await?;
     let Credentials { user, password } = credentials(&name, NEW_PASSWORD)?;
-    call.in_time(client.add_user(&user, &password)).await.map_err(Stop::plain)?;
+    call.in_time(client.add_user(&user, &password)).await.map_err(refused)?;
     print(&format!("User {user} created\n"))
 }
 
@@ -36,7 +37,7 @@ const GET: Command =
 
 async fn get(call: &Call) -> Result<(), Stop> {
     let (client, name) = client_and_name(call).await?;
-    let user = call.in_time(client.user(&name)).await.map_err(Stop::plain)?;
+    let user = call.in_time(client.user(&name)).await.map_err(refused)?;
     // The list of roles is indented by one space per role. Scripts may rely on these columns.
     let padding = " ".repeat(user.roles.len());
     let (name, roles) = (escape(user.name.as_bytes()), escape(user.roles.join(" ").as_bytes()));
@@ -48,10 +49,10 @@ const LIST: Command =
 
 async fn list(call: &Call) -> Result<(), Stop> {
     if !call.arguments.is_empty() {
-        return Err(Stop::plain("No arguments accepted"));
+        return Err(misused("No arguments accepted"));
     }
     let client = call.connect_for_auth().await?;
-    let users = call.in_time(client.users()).await.map_err(Stop::plain)?;
+    let users = call.in_time(client.users()).await.map_err(refused)?;
     print(&users.iter().map(|user| escape(user.as_bytes()) + "\n").collect::<String>())
 }
 
@@ -60,7 +61,7 @@ const REMOVE: Command =
 
 async fn remove(call: &Call) -> Result<(), Stop> {
     let (client, name) = client_and_name(call).await?;
-    call.in_time(client.remove_user(&name)).await.map_err(Stop::plain)?;
+    call.in_time(client.remove_user(&name)).await.map_err(refused)?;
     print(&format!("User {name} removed\n"))
 }
 
@@ -71,7 +72,7 @@ const GRANT: Command = Command::new("grant", "<user>", "grant roles to a user", 
 async fn grant(call: &Call) -> Result<(), Stop> {
     let roles = roles(call)?;
     let (client, name) = client_and_name(call).await?;
-    call.in_time(client.grant_roles(&name, &roles)).await.map_err(Stop::plain)?;
+    call.in_time(client.grant_roles(&name, &roles)).await.map_err(refused)?;
     print(&format!("User {name} updated\n"))
 }
 
@@ -83,7 +84,7 @@ const REVOKE: Command =
 async fn revoke(call: &Call) -> Result<(), Stop> {
     let roles = roles(call)?;
     let (client, name) = client_and_name(call).await?;
-    call.in_time(client.revoke_roles(&name, &roles)).await.map_err(Stop::plain)?;
+    call.in_time(client.revoke_roles(&name, &roles)).await.map_err(refused)?;
     print(&format!("User {name} updated\n"))
 }
 
@@ -96,7 +97,7 @@ async fn passwd(call: &Call) -> Result<(), Stop> {
     let (client, name) = client_and_name(call).await?;
     let password = ask_password(NEW_PASSWORD)
         .map_err(|error| Stop::plain(format_args!("Error reading password: {error}")))?;
-    call.in_time(client.set_password(&name, &password)).await.map_err(Stop::plain)?;
+    call.in_time(client.set_password(&name, &password)).await.map_err(refused)?;
     print("Password updated\n")
 }
 
@@ -110,7 +111,7 @@ fn roles(call: &Call) -> Result<Vec<String>, Stop> {
 
 async fn client_and_name(call: &Call) -> Result<(Client, String), Stop> {
     if call.arguments.len() != 1 {
-        return Err(Stop::plain("Please provide a username"));
+        return Err(misused("Please provide a username"));
     }
     Ok((call.connect_for_auth().await?, call.arg(0)))
 }

@@ -4,12 +4,13 @@
 
 use std::time::Duration;
 
-use cli::{TlsFlags, connection_hint, hint};
-use etch_client::{Client, Condition, Error};
+use cli::{Fault, Stop, TlsFlags, connection_fault, connection_hint, hint};
+use etch_client::{Client, Code, Condition, Error, Failure, Reason};
 use futures_util::future::{join, join_all};
 use tokio::time::timeout;
 
 use super::doctor;
+use super::session::Session;
 
 const NO_LEADER: &str = "a cluster has a leader only while a majority of its members is running \
                          and connected: start the others, or fix the network between their peer \
@@ -17,125 +18,100 @@ const NO_LEADER: &str = "a cluster has a leader only while a majority of its mem
 const NO_GRPC: &str = "that is not a member's client port: use a client URL (port 2379 by \
                        default), not a peer URL (2380), the metrics port or a v2 proxy";
 
-/// Fragments of error messages that do not state their cause. The endpoints are probed to find it.
-const UNCLEAR: &[&str] = &[
-    "deadline exceeded",
-    "etcdserver: request timed out",
-    "etcdserver: no leader",
-    "etcdserver: leader changed",
-    "etcdserver: server stopped",
-    "Error: connect to ",
-    "rpc error: code = Un",
-    "rpc error: code = Internal",
-];
-
-/// Fragments of the server's error messages, and their hints. The first matching row wins.
-const REFUSALS: &[(&str, &str)] = &[
+/// The hints for the refusals of servers.
+const REFUSALS: &[(Reason, &str)] = &[
+    (Reason::NoLogin, "auth is enabled: log in with --user NAME:PASSWORD, or set ETCDCTL_USER"),
     (
-        "user name is empty",
-        "auth is enabled: log in with --user NAME:PASSWORD, or set ETCDCTL_USER",
-    ),
-    (
-        "invalid user ID or password",
+        Reason::WrongPassword,
         "check the name and the password; root can set a new one with `etcdctl user passwd NAME`",
     ),
     (
-        "given for no password user",
+        Reason::UserWithoutPassword,
         "this user logs in with a client certificate: --cert and --key, without --user",
     ),
     (
-        "invalid auth token",
+        Reason::InvalidToken,
         "the token has expired or is from another cluster: log in with --user NAME:PASSWORD",
     ),
     (
-        "etcdserver: permission denied",
+        Reason::PermissionDenied,
         "none of the user's roles allows this: use --user root, or have root run `etcdctl role grant-permission`",
     ),
-    ("root user does not exist", "create it first: `etcdctl user add root`"),
-    ("does not have root role", "grant it first: `etcdctl user grant-role root root`"),
+    (Reason::NoRootUser, "create it first: `etcdctl user add root`"),
+    (Reason::NoRootRole, "grant it first: `etcdctl user grant-role root root`"),
     (
-        "invalid auth management",
+        Reason::RootIsNeeded,
         "while auth is enabled, the user root and its role root cannot be removed",
     ),
     (
-        "user name not found",
+        Reason::UserNotFound,
         "`etcdctl user list` shows the users, and `etcdctl user add NAME` creates one",
     ),
     (
-        "role name not found",
+        Reason::RoleNotFound,
         "`etcdctl role list` shows the roles, and `etcdctl role add NAME` creates one",
     ),
-    ("user name already exists", "`etcdctl user passwd NAME` changes its password"),
-    ("role is not granted", "`etcdctl user get NAME` shows the user's roles"),
+    (Reason::UserExists, "`etcdctl user passwd NAME` changes its password"),
+    (Reason::RoleNotGranted, "`etcdctl user get NAME` shows the user's roles"),
     (
-        "permission is not granted",
+        Reason::PermissionNotGranted,
         "specify the range exactly as it was granted; `etcdctl role get NAME` shows it",
     ),
     (
-        "revision has been compacted",
+        Reason::Compacted,
         "that part of the history is gone: use a later revision; `etcdctl get KEY -w fields` shows the current one",
     ),
-    ("is a future revision", "`etcdctl get KEY -w fields` shows the current revision"),
-    ("database space exceeded", NO_SPACE),
-    ("Alarm(s): NOSPACE", NO_SPACE),
-    ("corrupt cluster", CORRUPT),
-    ("Alarm(s): CORRUPT", CORRUPT),
+    (Reason::FutureRevision, "`etcdctl get KEY -w fields` shows the current revision"),
+    (Reason::NoSpace, NO_SPACE),
+    (Reason::Corrupt, CORRUPT),
     (
-        "requested lease not found",
+        Reason::LeaseNotFound,
         "the lease has expired, or its ID is not in hexadecimal; `etcdctl lease list` shows the leases",
     ),
-    ("etcdserver: key not found", "--ignore-value and --ignore-lease need a key that exists"),
-    ("key is not provided", "a key cannot be empty; `\"\" --prefix` stands for all keys"),
-    ("request is too large", TOO_LARGE),
-    ("received message larger than max", TOO_LARGE),
+    (Reason::KeyNotFound, "--ignore-value and --ignore-lease need a key that exists"),
+    (Reason::EmptyKey, "a key cannot be empty; `\"\" --prefix` stands for all keys"),
+    (Reason::TooLargeForMember, "send less, or raise --max-request-bytes on the members"),
     (
-        "send message larger than max",
+        Reason::TooLargeForProxy,
+        "send less, or raise the proxy's limit for requests, such as nginx's client_max_body_size",
+    ),
+    (
+        Reason::TooLargeToSend,
         "send less, or raise --max-request-bytes on both etcdctl and the members",
     ),
-    ("message length too large", "ask for fewer keys with --limit, or raise --max-recv-bytes"),
-    ("too many operations", "split the transaction, or raise --max-txn-ops on the members"),
-    ("duplicate key given", "a transaction may write each key only once"),
+    (Reason::TooLargeToReceive, "ask for fewer keys with --limit, or raise --max-recv-bytes"),
+    (Reason::TooManyOperations, "split the transaction, or raise --max-txn-ops on the members"),
+    (Reason::DuplicateKey, "a transaction may write each key only once"),
     (
-        "too many requests",
+        Reason::Overloaded,
         "the member is overloaded: try again later; `etcdctl top` shows who is using it",
     ),
     (
-        "etcdserver: unhealthy cluster",
+        Reason::Unhealthy,
         "members are down or connected for less than 5 s, so the change would risk the majority: start or remove \
          them first; `etcdctl endpoint health --cluster` shows which",
     ),
     (
-        "not enough started members",
+        Reason::TooFewStarted,
         "too few members would be running: start or remove those that `etcdctl member list` shows as unstarted",
     ),
-    ("member not found", "`etcdctl member list` shows the IDs in its first column"),
+    (Reason::MemberNotFound, "`etcdctl member list` shows the IDs in its first column"),
+    (Reason::PeerUrlExists, "another member has this peer URL; `etcdctl member list` shows which"),
+    (Reason::LearnerBehind, "start the learner, and try again when it has caught up"),
+    (Reason::NotLearner, "this member is already a voter"),
     (
-        "Peer URLs already exists",
-        "another member has this peer URL; `etcdctl member list` shows which",
-    ),
-    ("in sync with leader", "start the learner, and try again when it has caught up"),
-    ("can only promote a learner", "this member is already a voter"),
-    (
-        "too many learner members",
+        Reason::TooManyLearners,
         "promote or remove a learner first, or raise --max-learners on the members",
     ),
     (
-        "not supported for learner",
+        Reason::Learner,
         "a learner serves only `endpoint status` and serializable reads: use another member",
     ),
     (
-        "bad leader transferee",
+        Reason::BadTransferee,
         "choose a member that is not a learner; `etcdctl member list` shows the IDs",
     ),
-    (
-        "no leader endpoint given",
-        "add the leader to --endpoints; `etcdctl endpoint status --cluster -w table` shows it",
-    ),
-    ("unknown method RangeStream", "this server is too old for --stream: omit the flag"),
-    (
-        "not supported as output format",
-        "the request was executed; -w simple and -w json work everywhere",
-    ),
+    (Reason::NoRangeStream, "this server is too old for --stream: omit the flag"),
 ];
 
 const NO_SPACE: &str = "the database has reached its quota: delete keys, then run `etcdctl compaction REVISION`, \
@@ -143,21 +119,51 @@ const NO_SPACE: &str = "the database has reached its quota: delete keys, then ru
                         etch's --compact-before-quota keeps history from filling it";
 const CORRUPT: &str = "one member's data differs from the rest: `etcdctl alarm list` names it, \
                        and `etcdctl member replace` replaces it";
-const TOO_LARGE: &str = "send less, or raise --max-request-bytes on the members";
 
-/// Returns the hint for an error message from the server.
-pub(super) fn of_refusal(error: &str) -> Option<String> {
-    REFUSALS.iter().find(|(part, _)| error.contains(part)).map(|(_, text)| (*text).to_owned())
+/// Returns the hint for a server's refusal.
+pub(super) fn of_reason(reason: Reason) -> Option<String> {
+    REFUSALS.iter().find(|(known, _)| *known == reason).map(|(_, text)| (*text).to_owned())
 }
 
-/// Returns the hints for an error message. If it does not state the cause, probes the endpoints of
-/// `client`, for at most `limit`.
-pub(super) async fn explain(client: &Client, limit: Duration, error: &str) -> Vec<String> {
-    let mut hints: Vec<String> = of_refusal(error).into_iter().collect();
-    if !error.lines().any(|line| is_unclear(line) && of_refusal(line).is_none()) {
-        return hints;
+pub(super) fn of_refusal(error: &Error) -> Option<String> {
+    of_reason(error.reason()?)
+}
+
+/// Adds causes and remedies to the error of a command that queried each member. `failures` has the
+/// endpoint and error of each member that failed.
+pub(super) async fn explain_members(
+    session: &Session,
+    stop: Stop,
+    failures: Vec<(String, Error)>,
+) -> Stop {
+    let (endpoints, errors): (Vec<String>, Vec<Error>) = failures.into_iter().unzip();
+    let Ok(client) = session.client.with_endpoints(endpoints) else { return stop };
+
+    // These errors have been printed already.
+    let printed = errors.into_iter().fold(Stop::silent(0), |printed, error| {
+        printed.followed_by(&format!("{error}\n")).caused_by(error)
+    });
+    stop.with_hints(hints(&client, client.dial_timeout(), &printed).await)
+}
+
+/// Returns the hints for the errors behind `stop`. If they do not state the cause, probes the
+/// endpoints of `client`, for at most `limit`.
+pub(super) async fn hints(client: &Client, limit: Duration, stop: &Stop) -> Vec<String> {
+    diagnose(client, limit, stop).await.0
+}
+
+/// Like [`hints`], and also returns what the probes have found wrong with the connections.
+pub(super) async fn diagnose(
+    client: &Client,
+    limit: Duration,
+    stop: &Stop,
+) -> (Vec<String>, Vec<Fault>) {
+    let mut hints: Vec<String> = stop.causes().filter_map(of_refusal).collect();
+    if !stop.causes().any(is_unclear) {
+        return (hints, Vec::new());
     }
-    let (mut cures, mut is_any_working) = (Vec::new(), false);
+
+    let (mut cures, mut faults, mut is_any_working) = (Vec::new(), Vec::new(), false);
     let endpoints = client.endpoints();
     let ask_why = async |endpoint: &String| {
         let reason = timeout(limit, doctor::ask_why(&client.only(endpoint))).await;
@@ -179,6 +185,7 @@ pub(super) async fn explain(client: &Client, limit: Duration, error: &str) -> Ve
                     cures.push("`etcdctl doctor` says more".to_owned());
                     continue;
                 }
+                faults.push(Fault::Timeout);
                 hints.push(format!("{endpoint} is not responding"));
                 cures.push(
                     "check the address and any firewalls, and whether the member is hung"
@@ -187,25 +194,49 @@ pub(super) async fn explain(client: &Client, limit: Duration, error: &str) -> Ve
             }
             Condition::Failed(failure) => {
                 let cause = cause(&failure);
-                if !error.contains(&cause) {
+                faults.extend(connection_fault(&cause));
+                if !stop.text().contains(&cause) {
                     hints.push(format!("{endpoint}: {cause}"));
                 }
                 cures.push(remedy(&failure, TlsFlags::V3));
             }
         }
     }
-    if is_any_working && !error.contains("code = Unimplemented") {
+    let is_unsupported = |error: &Error| error.code() == Some(Code::Unimplemented);
+    if is_any_working && !stop.causes().any(is_unsupported) {
         cures.push(
             "the cluster has a leader now, but was electing one or is slow: try again with a \
              longer --command-timeout; a write may have been applied anyway"
                 .to_owned(),
         );
     }
-    [hints, cures].concat()
+    ([hints, cures].concat(), faults)
 }
 
-fn is_unclear(line: &str) -> bool {
-    UNCLEAR.iter().any(|part| line.contains(part))
+/// Whether an error does not state its cause.
+fn is_unclear(error: &Error) -> bool {
+    use Code::{DeadlineExceeded, Internal, Unauthenticated, Unavailable, Unimplemented, Unknown};
+
+    match (error, error.reason()) {
+        (_, Some(reason)) => matches!(
+            reason,
+            Reason::Timeout
+                | Reason::DeadlineExceeded
+                | Reason::NoLeader
+                | Reason::LeaderChanged
+                | Reason::Stopped
+                | Reason::Broken
+        ),
+        (Error::Refused(status), None) => match status.code() {
+            DeadlineExceeded => true,
+            Internal | Unauthenticated | Unavailable | Unimplemented | Unknown => {
+                !error.is_from_etcd()
+            }
+            _ => false,
+        },
+        (Error::Unsent(failure), None) => !matches!(failure, Failure::WrongMember(_)),
+        _ => matches!(error, Error::DeadlineExceeded { .. }),
+    }
 }
 
 /// Returns a client that prints the reason whenever it has to keep waiting.
@@ -225,10 +256,10 @@ fn cause(error: &Error) -> String {
 fn remedy(error: &Error, flags: TlsFlags) -> String {
     let cause = cause(error);
     let otherwise = match error {
-        _ if error.is_text("etcdserver: no leader") => NO_LEADER,
+        _ if error.is(Reason::NoLeader) => NO_LEADER,
         _ if error.is_passing() => "check the endpoint, and the member's log",
         _ => NO_GRPC,
     };
-    let known = connection_hint(&cause, flags).or_else(|| of_refusal(&cause));
+    let known = connection_hint(&cause, flags).or_else(|| of_refusal(error));
     known.unwrap_or_else(|| otherwise.to_owned())
 }

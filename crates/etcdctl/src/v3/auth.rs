@@ -3,6 +3,7 @@
 //! Source:     Go's etcdctl.
 
 use cli::{Call, Command, Stop, print};
+use etch_client::Reason;
 use etch_client::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest,
     AuthUserGrantRoleRequest,
@@ -33,12 +34,11 @@ fn enable(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let client = &session.client;
         let mut enabled = client.auth_enable(AuthEnableRequest {}).await;
-        let lacks_role = "etcdserver: root user does not have root role";
-        if enabled.as_ref().is_err_and(|error| error.is_text(lacks_role)) {
+        if enabled.as_ref().is_err_and(|error| error.is(Reason::NoRootRole)) {
             let role = AuthRoleAddRequest { name: ROOT.to_owned() };
             match client.role_add(role).await {
                 Ok(_) => {}
-                Err(error) if error.is_text("etcdserver: role name already exists") => {}
+                Err(error) if error.is(Reason::RoleExists) => {}
                 Err(error) => return Err(failed(error)),
             }
             let grant = AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() };

@@ -7,6 +7,7 @@ use std::path::Path;
 use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note, print};
 use etch_client::etcdserverpb::DefragmentRequest;
 
+use super::advice;
 use super::endpoint::{CLUSTER, targets};
 use super::session::{self, FAILED, Session};
 
@@ -36,13 +37,13 @@ fn run(call: &Call) -> Result<(), Stop> {
                 Ok(_) => print(&format!("Finished defragmenting etcd member[{endpoint}]\n"))?,
                 Err(error) => {
                     note(&format!("Failed to defragment etcd member[{endpoint}] ({error})"));
-                    failures.push((endpoint, error.to_string()));
+                    failures.push((endpoint, error));
                 }
             }
         }
         if failures.is_empty() {
             return Ok(());
         }
-        Err(session.explain(Stop::silent(FAILED), failures).await)
+        Err(advice::explain_members(&session, Stop::silent(FAILED), failures).await)
     })
 }

@@ -17,7 +17,7 @@ pub(super) use waiting::ask_why;
 
 use std::time::{Duration, Instant};
 
-use cli::{Call, Command, Stop};
+use cli::{Call, Command, Fault, Stop};
 use diagnosis::Severity;
 
 use super::advice;
@@ -79,8 +79,9 @@ async fn report(call: &Call) -> Result<Option<Severity>, Stop> {
         Err(error) => {
             let Some(cluster) = waiting::outage(client).await else {
                 let stop = session::failed(error);
-                let mut hints = advice::explain(client, client.dial_timeout(), stop.text()).await;
-                hints.extend(other_causes(&hints));
+                let (mut hints, faults) =
+                    advice::diagnose(client, client.dial_timeout(), &stop).await;
+                hints.extend(other_causes(&faults));
                 return Err(stop.with_hints(hints));
             };
             (cluster, Vec::new())
@@ -97,14 +98,13 @@ async fn report(call: &Call) -> Result<Option<Severity>, Stop> {
     Ok(verdict.severity())
 }
 
-/// Returns a hint about further causes that have the same symptom as those in `hints`. Only the
+/// Returns a hint about further causes that have the same symptom as these faults. Only the
 /// member's log tells them apart.
-fn other_causes(hints: &[String]) -> Option<String> {
-    let mentions = |part| hints.iter().any(|hint| hint.contains(part));
-    let cause = if mentions("is not responding") || mentions("i/o timeout") {
+fn other_causes(faults: &[Fault]) -> Option<String> {
+    let cause = if faults.contains(&Fault::Timeout) || faults.contains(&Fault::Unreachable) {
         "a member that still loads its data or looks for its cluster is silent too, and so is \
          Go's etcd until a majority has started"
-    } else if mentions("the member has stopped") {
+    } else if faults.contains(&Fault::Closed) {
         "a member with too many client connections closes new ones too"
     } else {
         return None;

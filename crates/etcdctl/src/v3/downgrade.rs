@@ -8,15 +8,13 @@ use std::time::Duration;
 
 use cli::{Call, Command, Stop};
 use etch_client::Client;
+use etch_client::Reason;
 use etch_client::etcdserverpb::downgrade_request::DowngradeAction;
 use etch_client::etcdserverpb::{DowngradeRequest, DowngradeResponse, StatusRequest};
 
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 use super::show::Done;
 
-/// The server's error does not say which target it expects.
-const INVALID_TARGET: &str = "invalid downgrade target version";
-const IN_PROGRESS: &str = "downgrade job in progress";
 /// Timeout for reading `/version`.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -76,10 +74,10 @@ fn ask(call: &Call, name: &str, action: DowngradeAction, version: String) -> Res
             Err(_) if is_enable && is_in_progress(&session, &version).await => {
                 DowngradeResponse { header: None, version: version.clone() }
             }
-            Err(error) if error.to_string().contains(INVALID_TARGET) => {
+            Err(error) if error.is(Reason::BadDowngradeTarget) => {
                 return Err(failed(error).with_hint(&explain_target(&session, &version).await));
             }
-            Err(error) if error.to_string().contains(IN_PROGRESS) => {
+            Err(error) if error.is(Reason::Downgrading) => {
                 let hint = "it ends a few seconds after every member runs etch or, for 3.5 and later, \
                      the older release";
                 return Err(failed(error).with_hint(hint));

@@ -9,6 +9,7 @@ use cli::{Call, Command, ElapsedTime, Flag, Kind, Stop, note};
 use etch_client::etcdserverpb::{HashKvRequest, StatusRequest};
 
 pub(super) use self::targets::targets;
+use super::advice;
 use super::session::{self, FAILED, Session};
 use super::show::{Hashes, Statuses};
 
@@ -42,7 +43,7 @@ fn status(call: &Call) -> Result<(), Stop> {
                 Ok(status) => found.push((endpoint, status)),
                 Err(error) => {
                     note(&format!("Failed to get the status of endpoint {endpoint} ({error})"));
-                    failures.push((endpoint, error.to_string()));
+                    failures.push((endpoint, error));
                 }
             }
         }
@@ -50,7 +51,7 @@ fn status(call: &Call) -> Result<(), Stop> {
         if failures.is_empty() {
             return Ok(());
         }
-        Err(session.explain(Stop::silent(FAILED), failures).await)
+        Err(advice::explain_members(&session, Stop::silent(FAILED), failures).await)
     })
 }
 
@@ -75,12 +76,12 @@ fn hash_kv(call: &Call) -> Result<(), Stop> {
                 Ok(hash) => found.push((endpoint, hash)),
                 Err(error) => {
                     note(&format!("Failed to get the hash of endpoint {endpoint} ({error})"));
-                    failures.push((endpoint, error.to_string()));
+                    failures.push((endpoint, error));
                 }
             }
         }
         session.show(&Hashes(found))?;
         let Some((_, last)) = failures.last() else { return Ok(()) };
-        Err(session.explain(Stop::error(FAILED, last), failures).await)
+        Err(advice::explain_members(&session, Stop::error(FAILED, last), failures).await)
     })
 }

@@ -33,7 +33,9 @@ fn grant(call: &Call) -> Result<(), Stop> {
         .map_err(|error| Stop::error(BAD_ARGUMENTS, format!("bad TTL ({error})")))?;
     session::run(call, async |session: Session| {
         let granted = session.client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await;
-        let failed = |error| Stop::error(FAILED, format!("failed to grant lease ({error})"));
+        let failed = |error: etch_client::Error| {
+            Stop::error(FAILED, format!("failed to grant lease ({error})")).caused_by(error)
+        };
         session.show(&granted.map_err(failed)?)
     })
 }
@@ -48,7 +50,9 @@ fn revoke(call: &Call) -> Result<(), Stop> {
     let id = id_of(&call.arg(0))?;
     session::run(call, async |session: Session| {
         let revoked = session.client.lease_revoke(LeaseRevokeRequest { id }).await;
-        let failed = |error| Stop::error(FAILED, format!("failed to revoke lease ({error})"));
+        let failed = |error: etch_client::Error| {
+            Stop::error(FAILED, format!("failed to revoke lease ({error})")).caused_by(error)
+        };
         let header = revoked.map_err(failed)?.header;
         session.show(&Done { text: format!("lease {id:016x} revoked"), header, has_fields: true })
     })
@@ -115,8 +119,9 @@ fn keep_alive(call: &Call) -> Result<(), Stop> {
             let renewed = keep_alive.renew().await;
             let renewed = renewed.map_err(|error| stop(BAD_CONNECTION, error))?;
             if renewed.ttl <= 0 {
-                let text = "etcdserver: requested lease not found";
-                return Err(Stop::error(BAD_CONNECTION, text));
+                let status =
+                    etch_client::Status::not_found("etcdserver: requested lease not found");
+                return Err(stop(BAD_CONNECTION, status.into()));
             }
             return session.show(&renewed);
         }

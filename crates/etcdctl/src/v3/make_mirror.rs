@@ -13,12 +13,12 @@ use etch_client::etcdserverpb::{
 };
 use etch_client::mvccpb::event::EventType;
 use etch_client::{Client, Config, Error, Event, Listing, prefix_end};
+use futures_util::TryStreamExt as _;
 use prost::Message as _;
 use tls::ClientSettings;
 
 use super::advice;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
-use super::stored::Pages;
 
 /// Maximum size of a transaction in the initial copy. It is well below the default of a member's
 /// `--max-request-bytes`.
@@ -164,13 +164,10 @@ impl Mirror {
         }
         loop {
             let response = watcher.next().await.map_err(failed)?;
-            if response.canceled {
-                let text = if response.compact_revision == 0 {
-                    response.cancel_reason
-                } else {
-                    "etcdserver: mvcc: required revision has been compacted".to_owned()
-                };
-                return Err(Stop::error(FAILED, text));
+            if let Some(error) = response.error() {
+                let text =
+                    if error.is_compacted() { error.to_string() } else { response.cancel_reason };
+                return Err(Stop::error(FAILED, text).caused_by(error));
             }
             let revision = |event: &Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
             for events in response.events.chunk_by(|one, next| revision(one) == revision(next)) {
@@ -191,9 +188,9 @@ impl Mirror {
             range_end: range_end.into(),
             ..RangeRequest::default()
         };
-        let mut pages = Pages::new(self.source.clone(), range);
+        let mut pages = self.source.pages(range);
         let mut listing = Listing::default();
-        while let Some(page) = pages.next().await.map_err(failed)? {
+        while let Some(page) = pages.try_next().await.map_err(failed)? {
             listing.add(&page);
             let puts = page.kvs.iter().map(|pair| self.put(&pair.key, pair.value.clone()));
             self.write(puts, COPY_MAX_BYTES).await?;
@@ -288,8 +285,8 @@ fn refused(error: Error, batch: &[RequestOp]) -> Stop {
         Some(Request::RequestDeleteRange(delete)) => escape(&delete.key),
         _ => String::new(),
     };
-    let text = error.to_string();
-    let remedy = advice::of_refusal(&text).or_else(|| cli::connection_hint(&text, DESTINATION_TLS));
+    let remedy = advice::of_refusal(&error)
+        .or_else(|| cli::connection_hint(&error.to_string(), DESTINATION_TLS));
     let remedy = remedy
         .map(|remedy| remedy.replace("--user", "--dest-user").replace(", or set ETCDCTL_USER", ""));
     failed(error).with_hint(&format!("the destination failed at key {key}")).with_hints(remedy)

@@ -44,6 +44,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         }
         failure.map(failed).map_or(Ok(()), Err)?;
         let list = endpoints.join(" ");
-        Err(Stop::error(BAD_ARGUMENTS, format!("no leader endpoint given at [{list}]")))
+        Err(Stop::error(BAD_ARGUMENTS, format!("no leader endpoint given at [{list}]")).with_hint(
+            "add the leader to --endpoints; `etcdctl endpoint status --cluster -w table` shows it",
+        ))
     })
 }

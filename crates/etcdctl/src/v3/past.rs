@@ -13,12 +13,12 @@ use etch_client::etcdserverpb::{RangeRequest, ResponseHeader};
 use etch_client::history::{ChangesRequest, ChangesResponse, MomentRequest, MomentResponse};
 use etch_client::mvccpb::KeyValue;
 use etch_client::{Client, Error, RangeResponse};
+use futures_util::TryStreamExt as _;
 use offline::Scratch;
 use offline::archive::Archive;
 use prost::Message as _;
 
 use super::session::{BAD_ARGUMENTS, FAILED, Session, failed};
-use super::stored::Pages;
 
 /// The flag that names a source other than the cluster.
 pub(super) const FROM: Flag = Flag::new(
@@ -31,7 +31,6 @@ pub(super) const FROM: Flag = Flag::new(
 const FILE_PAGE_KEYS: i64 = 64;
 /// How far the members' clocks may be ahead of the local clock, in milliseconds.
 const FUTURE_MAX_MS: i64 = 60_000;
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const FROM_HINT: &str = "use --from with an archive or a snapshot file that reaches further back";
 
 /// A source of past states and changes.
@@ -42,7 +41,7 @@ pub(super) enum Source {
 
 /// The keys of a range at one revision, in pages.
 pub(super) enum Keys<'a> {
-    Cluster(Pages),
+    Cluster(futures_util::stream::BoxStream<'static, Result<RangeResponse, Error>>),
     /// Holds the request for the next page.
     File(&'a Saved, Option<RangeRequest>),
 }
@@ -224,7 +223,7 @@ impl Source {
     /// Reads a range in pages.
     pub(super) fn keys(&self, range: RangeRequest) -> Keys<'_> {
         match self {
-            Self::Cluster(client) => Keys::Cluster(Pages::new(client.clone(), range)),
+            Self::Cluster(client) => Keys::Cluster(client.pages(range)),
             Self::File(saved) => {
                 Keys::File(saved, Some(RangeRequest { limit: FILE_PAGE_KEYS, ..range }))
             }
@@ -237,7 +236,7 @@ impl Keys<'_> {
     pub(super) async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Stop> {
         let (saved, next) = match self {
             Self::Cluster(pages) => {
-                return Ok(pages.next().await.map_err(unread)?.map(|page| page.kvs));
+                return Ok(pages.try_next().await.map_err(unread)?.map(|page| page.kvs));
             }
             Self::File(saved, next) => (saved, next),
         };
@@ -267,11 +266,11 @@ pub(super) fn read_file(saved: &Saved, request: &RangeRequest) -> Result<RangeRe
 
 /// Whether a read has failed because its revision is gone.
 pub(super) fn is_compacted(stop: &Stop) -> bool {
-    stop.text().contains(COMPACTED)
+    stop.causes().any(Error::is_compacted)
 }
 
 fn unread(error: Error) -> Stop {
-    let hint = error.is_text(COMPACTED).then(|| FROM_HINT.to_owned());
+    let hint = error.is_compacted().then(|| FROM_HINT.to_owned());
     failed(error).with_hints(hint)
 }
 

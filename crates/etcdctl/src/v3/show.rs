@@ -85,8 +85,10 @@ impl Format {
     /// Prints an answer.
     pub(crate) fn show(self, response: &dyn Show) -> Result<(), Stop> {
         let is_hex = self.is_hex;
-        let unsupported =
-            |name: &str| Stop::error(BAD_FEATURE, format!("{name} not supported as output format"));
+        let unsupported = |name: &str| {
+            Stop::error(BAD_FEATURE, format!("{name} not supported as output format"))
+                .with_hint("the request was executed; -w simple and -w json work everywhere")
+        };
         match self.kind {
             Kind::Simple => print_bytes(&response.simple(is_hex)),
             Kind::Json => print(&(cli::escape_json(response.json(is_hex)) + "\n")),

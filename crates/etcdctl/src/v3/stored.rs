@@ -2,12 +2,10 @@
 //!
 //! Source:     stored.md 1 and 3.
 
-mod pages;
 mod search;
 mod table;
 mod yaml;
 
-pub(super) use pages::Pages;
 pub(super) use search::{SEARCH, search, search_v2};
 pub(super) use table::{difference, glimpse, table};
 pub(super) use yaml::yaml;

@@ -109,7 +109,7 @@ async fn tell(response: WatchResponse, format: Format, command: &[OsString]) -> 
     }
     if response.canceled {
         note(&format!("watch was canceled ({})", reason(&response)));
-        if let Some(text) = advice::of_refusal(reason(&response)) {
+        if let Some(text) = refusal_hint(&response) {
             hint(&text);
         }
     }
@@ -124,6 +124,14 @@ async fn tell(response: WatchResponse, format: Format, command: &[OsString]) -> 
         }
     }
     Ok(())
+}
+
+fn refusal_hint(response: &WatchResponse) -> Option<String> {
+    // Go's etcdctl takes a cancellation without a reason for a future revision.
+    if response.compact_revision == 0 && response.cancel_reason.is_empty() {
+        return advice::of_reason(etch_client::Reason::FutureRevision);
+    }
+    advice::of_refusal(&response.error()?)
 }
 
 fn reason(response: &WatchResponse) -> &str {

@@ -15,7 +15,7 @@ use etch_client::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use etch_client::response_op::Response;
-use etch_client::{Client, Error, op};
+use etch_client::{Client, Error, Reason, op};
 
 use super::session::{FAILED, failed};
 pub(super) use leases::Leases;
@@ -56,6 +56,8 @@ pub(super) struct Writer {
     changed: u64,
     without_lease: u64,
     too_large: u64,
+    /// Whose limit the last request that was too large has exceeded.
+    size_limit: Option<Reason>,
     /// Number of keys in a transaction whose outcome is unknown.
     open: u64,
     /// Number of changed keys that a transaction without a response may have written first.
@@ -79,6 +81,7 @@ impl Writer {
             changed: 0,
             without_lease: 0,
             too_large: 0,
+            size_limit: None,
             open: 0,
             unsure: 0,
             revision: 0,
@@ -147,9 +150,17 @@ impl Writer {
 
         if self.too_large > 0 {
             let stop = Stop::error(FAILED, "some values are larger than the cluster accepts");
-            return Err(stop.with_hint("raise --max-request-bytes on the members, and for etcdctl"));
+            return Err(stop.with_hint(self.size_hint()));
         }
         Ok(())
+    }
+
+    /// Returns the remedy for the last value that was too large.
+    pub(super) fn size_hint(&self) -> &'static str {
+        if self.size_limit == Some(Reason::TooLargeForProxy) {
+            return "raise the proxy's limit for requests, such as nginx's client_max_body_size";
+        }
+        "raise --max-request-bytes on the members, and for etcdctl"
     }
 
     fn skip_large(&mut self, step: &Step) {
@@ -186,11 +197,12 @@ impl Writer {
                     break;
                 }
                 Ok(_) => self.after_failed_comparison(batch, was_open).await?,
-                Err(error) if error.is_too_large() => return Ok(Commit::TooLarge(batch)),
-                Err(error) if failures >= ATTEMPTS_MAX => return Err(failed(error)),
-                Err(error) if error.is_text("etcdserver: requested lease not found") => {
-                    self.with_leases(batch).await?
+                Err(error) if error.is_too_large() => {
+                    self.size_limit = error.reason();
+                    return Ok(Commit::TooLarge(batch));
                 }
+                Err(error) if failures >= ATTEMPTS_MAX => return Err(failed(error)),
+                Err(error) if error.is(Reason::LeaseNotFound) => self.with_leases(batch).await?,
                 Err(error) if is_open(&error) => batch,
                 Err(error) => return Err(failed(error)),
             };
@@ -240,7 +252,8 @@ impl Writer {
             }
         };
         self.open = u64::from(header.as_ref().is_err_and(is_open));
-        if header.as_ref().is_err_and(Error::is_too_large) {
+        if let Some(error) = header.as_ref().err().filter(|error| error.is_too_large()) {
+            self.size_limit = error.reason();
             return Ok(Commit::TooLarge(vec![step]));
         }
         self.revision = header.map_err(failed)?.unwrap_or_default().revision;

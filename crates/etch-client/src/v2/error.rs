@@ -5,7 +5,10 @@
 
 use std::fmt;
 
-use crate::Failure;
+use crate::{Failure, Reason};
+
+/// The code for a missing permission. The causes of lower codes are keys, which may contain any text.
+const UNAUTHORIZED: u16 = 110;
 
 /// The reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,6 +74,18 @@ impl Error {
     #[must_use]
     pub fn is_code(&self, code: u16) -> bool {
         matches!(self, Self::Key(error) if error.code == code)
+    }
+
+    /// The exact reason, if a server refused the request for one that this client knows.
+    #[must_use]
+    pub fn reason(&self) -> Option<Reason> {
+        match self {
+            Self::Key(error) if error.code >= UNAUTHORIZED => Reason::of(&error.cause),
+            Self::Refused(message) => Reason::of(message),
+            Self::Status(401) => Some(Reason::NoLogin),
+            Self::Status(413) => Some(Reason::TooLargeForProxy),
+            _ => None,
+        }
     }
 
     /// Converts the error of a request that must not be retried. If it lists the failures of

@@ -45,7 +45,11 @@ pub struct Node {
 pub(crate) fn read(reply: &Reply) -> Result<Response, Error> {
     if !matches!(reply.status.as_u16(), 200 | 201) {
         let refused = serde_json::from_slice::<KeyError>(&reply.body);
-        return Err(refused.map_or(Error::InvalidJson, Error::Key));
+        return Err(match refused {
+            Ok(error) => Error::Key(error),
+            Err(_) if reply.status == http::StatusCode::PAYLOAD_TOO_LARGE => Error::Status(413),
+            Err(_) => Error::InvalidJson,
+        });
     }
     if reply.body.is_empty() {
         return Err(Error::EmptyBody);

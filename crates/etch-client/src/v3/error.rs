@@ -7,34 +7,18 @@ use std::fmt;
 
 use tonic::{Code, Status};
 
-use crate::{EndpointError, Failure};
+use super::ErrorKind;
+use crate::{EndpointError, Failure, Reason};
 
-/// The error messages with which a member asks for a new auth token.
-pub(super) const TOKEN_TEXTS: [&str; 3] =
-    ["etcdserver: invalid auth token", TOKEN_OUTDATED, "etcdserver: user name is empty"];
+/// The reasons with which a member asks for a new auth token.
+pub(super) const TOKEN_REASONS: [Reason; 3] =
+    [Reason::InvalidToken, Reason::OutdatedToken, Reason::NoLogin];
 
-/// The error message if any user or role has changed since the token was issued or checked.
-pub(super) const TOKEN_OUTDATED: &str = "etcdserver: revision of auth store is old";
+pub(super) const NO_LEADER: &str = Reason::NoLeader.text();
+const BROKEN: &str = Reason::Broken.text();
 
-/// The error message of a member without a leader.
-pub(super) const NO_LEADER: &str = "etcdserver: no leader";
-
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-
-/// The reason with which the client itself cancels a watch.
-pub(super) const HISTORY_CHANGED: &str = "etcdclient: the cluster's history has changed";
-
-/// Fragments of the errors that members, Go's gRPC library and tonic return for oversized messages.
-const SIZE_TEXTS: [&str; 5] = [
-    "etcdserver: request is too large",
-    "etcdserver: response is too large",
-    "etcdserver: too many operations in txn request",
-    "message larger than max",
-    "message length too large",
-];
-
-/// Start of the message when a connection broke before the response was complete.
-const BROKEN: &str = "error reading from server";
+/// How tonic reports HTTP status 413, with a body and without one.
+const STATUS_413: [&str; 2] = ["response with status: 413", "HTTP status code 413"];
 /// What the HTTP/2 library says about bytes that are not HTTP/2.
 const NO_FRAME: &str = "frame with invalid size";
 
@@ -72,7 +56,26 @@ impl Error {
         }
     }
 
-    /// Whether a member refused the request with exactly this message.
+    /// The exact reason, if a server refused the request for one that this client knows.
+    #[must_use]
+    pub fn reason(&self) -> Option<Reason> {
+        let Self::Refused(status) = self else { return None };
+        Reason::of(status.message())
+    }
+
+    /// Whether a server refused the request for this reason.
+    #[must_use]
+    pub fn is(&self, reason: Reason) -> bool {
+        self.reason() == Some(reason)
+    }
+
+    /// Whether etcd itself refused the request, and not a proxy or another kind of server.
+    #[must_use]
+    pub fn is_from_etcd(&self) -> bool {
+        matches!(self, Self::Refused(status) if status.message().contains("etcdserver: "))
+    }
+
+    /// Whether a member refused the request with exactly this message. Prefer [`Error::is`].
     #[must_use]
     pub fn is_text(&self, text: &str) -> bool {
         matches!(self, Self::Refused(status) if status.message() == text)
@@ -89,9 +92,7 @@ impl Error {
     pub fn connection_failure(&self) -> Option<String> {
         match self {
             Self::Unsent(failure) => Some(failure.to_string()),
-            Self::Refused(status) if status.message().starts_with(BROKEN) => {
-                Some(status.message().to_owned())
-            }
+            Self::Refused(status) if self.is(Reason::Broken) => Some(status.message().to_owned()),
             Self::DeadlineExceeded { last } => last.as_ref()?.connection_failure(),
             _ => None,
         }
@@ -110,27 +111,26 @@ impl Error {
         self.is_passing()
             || self.is_from_learner()
             || self.code() == Some(Code::Internal)
-            || self.is_text("etcdserver: too many requests")
+            || self.is(Reason::Overloaded)
     }
 
     /// Whether the request or its response was refused for its size. A smaller one may succeed.
     #[must_use]
     pub fn is_too_large(&self) -> bool {
-        let Self::Refused(status) = self else { return false };
-        SIZE_TEXTS.iter().any(|text| status.message().contains(text))
+        matches!(self, Self::Refused(_)) && self.kind() == ErrorKind::TooLarge
     }
 
     /// Whether the revision of a read or a watch has been compacted.
     #[must_use]
     pub fn is_compacted(&self) -> bool {
-        self.is_text(COMPACTED)
+        self.is(Reason::Compacted)
     }
 
     /// Whether a watch has found that the cluster was restored or replaced. Revisions and keys that
     /// were read earlier are no longer valid.
     #[must_use]
     pub fn is_history_changed(&self) -> bool {
-        self.is_text(HISTORY_CHANGED)
+        self.is(Reason::HistoryChanged)
     }
 
     /// Whether the listing of a mirror should start over. A member that shuts down aborts
@@ -138,17 +138,17 @@ impl Error {
     pub(super) fn is_passing_for_read(&self) -> bool {
         self.is_passing_for_stream()
             || matches!(self.code(), Some(Code::Cancelled | Code::DeadlineExceeded | Code::Unknown))
-            || self.is_text("etcdserver: mvcc: required revision is a future revision")
+            || self.is(Reason::FutureRevision)
     }
 
     /// Whether a learner rejected the request, which then had no effect. The code depends on the
     /// release.
     pub(crate) fn is_from_learner(&self) -> bool {
-        self.is_text("etcdserver: rpc not supported for learner")
+        self.is(Reason::Learner)
     }
 
     pub(crate) fn asks_for_token(&self) -> bool {
-        TOKEN_TEXTS.iter().any(|text| self.is_text(text))
+        self.reason().is_some_and(|reason| TOKEN_REASONS.contains(&reason))
     }
 }
 
@@ -208,6 +208,9 @@ impl From<Status> for Error {
                 Status::unavailable(format!("{BROKEN}: {root}; does the endpoint need https://?"))
             }
             Some(root) => Status::unavailable(format!("{BROKEN}: {root}")),
+            None if STATUS_413.iter().any(|text| status.message().contains(text)) => {
+                Status::resource_exhausted(Reason::TooLargeForProxy.text())
+            }
             None => status,
         })
     }
@@ -226,12 +229,15 @@ fn is_turned_away(error: &(dyn std::error::Error + 'static)) -> bool {
         })
 }
 
-/// Turns the response that ends a watch into an error.
-pub(super) fn check_cancelled(response: &super::WatchResponse) -> Result<(), Error> {
-    if response.compact_revision > 0 {
-        return Err(Status::out_of_range(COMPACTED).into());
+impl super::WatchResponse {
+    /// Returns the error, if this response ends the watch.
+    #[must_use]
+    pub fn error(&self) -> Option<Error> {
+        if self.compact_revision > 0 {
+            return Some(Status::out_of_range(Reason::Compacted.text()).into());
+        }
+        self.canceled.then(|| Status::aborted(&self.cancel_reason).into())
     }
-    if response.canceled { Err(Status::aborted(&response.cancel_reason).into()) } else { Ok(()) }
 }
 
 /// Like Go, prints errors of etcd without their status code, and all other errors with it.

@@ -1,9 +1,9 @@
 //! Classifies errors, so that callers need not compare messages.
 
-use tonic::{Code, Status};
+use tonic::Code;
 
 use super::error::Error;
-use crate::Failure;
+use crate::{Failure, Reason};
 
 /// The category of an [`Error`]. It does not say whether a write was applied: see [`Error::is_unsent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -60,9 +60,9 @@ impl Error {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Refused(_) if self.is_too_large() => ErrorKind::TooLarge,
-            Self::Refused(_) if self.is_history_changed() => ErrorKind::HistoryChanged,
-            Self::Refused(status) => by_message(status).unwrap_or_else(|| by_code(status.code())),
+            Self::Refused(status) => {
+                self.reason().and_then(by_reason).unwrap_or_else(|| by_code(status.code()))
+            }
             Self::Unsent(Failure::Tls(_)) => ErrorKind::Tls,
             Self::Unsent(_) => ErrorKind::Unreachable,
             Self::DeadlineExceeded { last } => {
@@ -74,29 +74,34 @@ impl Error {
     }
 }
 
-/// etcd uses one code for unrelated errors, and a cancelled watch has only a message, with a prefix.
-fn by_message(status: &Status) -> Option<ErrorKind> {
-    Some(match status.message().split_once("etcdserver: ")?.1 {
-        "no leader" => ErrorKind::NoLeader,
-        "rpc not supported for learner" => ErrorKind::Unavailable,
-        "too many requests" => ErrorKind::Overloaded,
-        "authentication failed, invalid user ID or password"
-        | "invalid auth token"
-        | "revision of auth store is old"
-        | "user name is empty" => ErrorKind::Unauthenticated,
-        "permission denied" => ErrorKind::PermissionDenied,
-        "authentication is not enabled" => ErrorKind::AuthDisabled,
-        "mvcc: required revision has been compacted" => ErrorKind::Compacted,
-        "mvcc: required revision is a future revision" => ErrorKind::FutureRevision,
-        "mvcc: database space exceeded" => ErrorKind::NoSpace,
-        "requested lease not found" => ErrorKind::LeaseNotFound,
-        "key not found" | "user name not found" | "role name not found" => ErrorKind::NotFound,
-        "lease already exists"
-        | "user name already exists"
-        | "role name already exists"
-        | "member ID already exist"
-        | "Peer URLs already exists" => ErrorKind::AlreadyExists,
-        message if message.starts_with("request timed out") => ErrorKind::Timeout,
+fn by_reason(reason: Reason) -> Option<ErrorKind> {
+    Some(match reason {
+        Reason::NoLeader => ErrorKind::NoLeader,
+        Reason::Timeout => ErrorKind::Timeout,
+        Reason::Learner => ErrorKind::Unavailable,
+        Reason::Overloaded => ErrorKind::Overloaded,
+        Reason::NoLogin | Reason::WrongPassword | Reason::InvalidToken | Reason::OutdatedToken => {
+            ErrorKind::Unauthenticated
+        }
+        Reason::PermissionDenied => ErrorKind::PermissionDenied,
+        Reason::AuthDisabled => ErrorKind::AuthDisabled,
+        Reason::UserNotFound | Reason::RoleNotFound | Reason::KeyNotFound => ErrorKind::NotFound,
+        Reason::UserExists
+        | Reason::RoleExists
+        | Reason::LeaseExists
+        | Reason::MemberExists
+        | Reason::PeerUrlExists => ErrorKind::AlreadyExists,
+        Reason::Compacted => ErrorKind::Compacted,
+        Reason::FutureRevision => ErrorKind::FutureRevision,
+        Reason::HistoryChanged => ErrorKind::HistoryChanged,
+        Reason::NoSpace => ErrorKind::NoSpace,
+        Reason::LeaseNotFound => ErrorKind::LeaseNotFound,
+        Reason::TooManyOperations
+        | Reason::TooLargeToSend
+        | Reason::TooLargeForMember
+        | Reason::TooLargeForProxy
+        | Reason::TooLargeToRespond
+        | Reason::TooLargeToReceive => ErrorKind::TooLarge,
         _ => return None,
     })
 }

@@ -19,7 +19,8 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use super::balance::Member;
-use super::error::{Error, NO_LEADER};
+use super::error::Error;
+use crate::Reason;
 
 const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 /// How long a successful check is cached.
@@ -98,7 +99,7 @@ impl Member {
     /// Like [`Self::check`], but fails for a port that speaks HTTP/2 without serving etcd's API.
     pub(super) async fn check_is_etcd(&self) -> Result<(), Error> {
         let call = async |path| match send_empty(self.channel.clone(), path).await {
-            Err(error) if !error.to_string().contains("etcdserver: ") => Err(error),
+            Err(error) if !error.is_from_etcd() => Err(error),
             _ => Ok(()),
         };
         let calls = async {
@@ -170,7 +171,7 @@ async fn send_check(channel: Channel) -> Result<Fitness, Error> {
     match send_empty(channel, HEALTH_CHECK).await {
         Ok(response) if response == NOT_SERVING => Ok(Fitness::Degraded),
         Err(error) if error.is_from_learner() => Ok(Fitness::Learner),
-        Err(error) if error.is_text(NO_LEADER) => Ok(Fitness::Degraded),
+        Err(error) if error.is(Reason::NoLeader) => Ok(Fitness::Degraded),
         Err(error) if error.is_passing() => Err(error),
         // A proxy may not know the method.
         Ok(_) | Err(_) => Ok(Fitness::Working),

@@ -19,12 +19,13 @@ use tonic::{Code, Request, Status};
 use super::balance::Member;
 use super::client::{Client, Method};
 use super::config::User;
-use super::error::{Error, TOKEN_OUTDATED};
+use super::error::Error;
 use super::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use super::failover::Failover;
 use super::health::{self, Fitness};
 use super::outage::Outage;
 use crate::Credentials;
+use crate::Reason;
 
 /// How many times a request is retried after [`Refusal::Invalid`].
 const RENEWALS_MAX: usize = 2;
@@ -40,8 +41,6 @@ const SOURCE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Members ignore this token while auth is disabled, and refuse it afterwards, which triggers a login.
 /// A request without any token would then run as the user in the client's certificate.
 const PLACEHOLDER_TOKEN: &str = "auth-disabled";
-
-const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 
 /// A login outlives its callers, so it needs a timeout of its own.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -225,7 +224,7 @@ impl Client {
             let outcome = send(self.metadata(token.as_deref())?).await;
             let refusal = match &outcome {
                 Ok(response) => refusal(response),
-                Err(error) if error.is_text(TOKEN_OUTDATED) => Some(Refusal::Outdated),
+                Err(error) if error.is(Reason::OutdatedToken) => Some(Refusal::Outdated),
                 Err(error) => error.asks_for_token().then_some(Refusal::Invalid),
             };
             match refusal.filter(|_| self.has_password()) {
@@ -281,7 +280,7 @@ impl Client {
         if let Some(previous) = previous {
             for password in [&password, &previous] {
                 match self.request_token(&channel, &user, password).await {
-                    Err(error) if error.is_text(WRONG_PASSWORD) => {}
+                    Err(error) if error.is(Reason::WrongPassword) => {}
                     outcome => return outcome,
                 }
             }
@@ -289,7 +288,7 @@ impl Client {
         let outcome = self.request_token(&channel, &user, &password).await;
         let has_logged_in = self.login().accepted_password().is_some();
         if let Err(error) = &outcome
-            && error.is_text(WRONG_PASSWORD)
+            && error.is(Reason::WrongPassword)
             && has_logged_in
             && let Some(next) = self.next_password(&password, error).await
         {
@@ -363,6 +362,6 @@ fn is_simple(token: &str) -> bool {
 }
 
 fn is_without_auth(status: &Status) -> bool {
-    status.message() == "etcdserver: authentication is not enabled"
+    Reason::of(status.message()) == Some(Reason::AuthDisabled)
         || status.code() == Code::Unimplemented
 }

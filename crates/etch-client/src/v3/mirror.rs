@@ -17,7 +17,7 @@ use super::client::Task;
 use super::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
-use super::{Client, Error, Event, Watcher, error, op};
+use super::{Client, Error, Event, Watcher, op};
 use crate::debug::debug_only;
 
 /// The interval before the keys are listed again.
@@ -166,39 +166,41 @@ impl Follower {
         while times_behind < BEHIND_MAX {
             let is_comparing = comparing.is_some();
             tokio::select! {
-                response = watcher.next() => {
-                    let response = response?;
-                    if response.compact_revision > 0 || response.is_history_changed() {
-                        break;
-                    }
-                    error::check_cancelled(&response)?;
-                    if response.created && std::mem::replace(&mut was_created, true) {
-                        compare_at = compare_at.min(self.due(RECONNECT_BYTES_PER_SECOND)?);
-                        comparing = None;
-                    }
-                    if !response.events.is_empty() {
-                        self.apply(response.events);
-                        times_behind = 0;
-                    }
-                }
-                () = sleep_until(compare_at.into()), if !is_comparing => {
-                    let (client, range) = (self.client.for_background(), op::get_prefix(&self.prefix));
-                    comparing = Some(Task::spawn(compare(client, range, self.state()?)));
-                }
-                Some(comparison) = OptionFuture::from(comparing.as_mut()) => {
-                    comparing = None;
-                    compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
-                    match comparison {
-                        Ok(Comparison::CurrentAt { revision, time }) => {
-                            target = Some((revision, time));
-                            times_behind += 1;
-                        }
-                        Ok(Comparison::Diverged) => break,
-                        // The mirror stays unconfirmed until the next comparison.
-                        Err(_) => {}
-                    }
-                }
+                            response = watcher.next() => {
+                                let response = response?;
+                                if response.compact_revision > 0 || response.is_history_changed() {
+                                    break;
+                                }
+                                if let Some(error) = response.error() {
+            return Err(error);
             }
+                                if response.created && std::mem::replace(&mut was_created, true) {
+                                    compare_at = compare_at.min(self.due(RECONNECT_BYTES_PER_SECOND)?);
+                                    comparing = None;
+                                }
+                                if !response.events.is_empty() {
+                                    self.apply(response.events);
+                                    times_behind = 0;
+                                }
+                            }
+                            () = sleep_until(compare_at.into()), if !is_comparing => {
+                                let (client, range) = (self.client.for_background(), op::get_prefix(&self.prefix));
+                                comparing = Some(Task::spawn(compare(client, range, self.state()?)));
+                            }
+                            Some(comparison) = OptionFuture::from(comparing.as_mut()) => {
+                                comparing = None;
+                                compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
+                                match comparison {
+                                    Ok(Comparison::CurrentAt { revision, time }) => {
+                                        target = Some((revision, time));
+                                        times_behind += 1;
+                                    }
+                                    Ok(Comparison::Diverged) => break,
+                                    // The mirror stays unconfirmed until the next comparison.
+                                    Err(_) => {}
+                                }
+                            }
+                        }
             let reached = self.state()?.revision;
             if let Some((_, time)) = target.take_if(|(revision, _)| *revision <= reached) {
                 self.confirmations.send_replace(time);

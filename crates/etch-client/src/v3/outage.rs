@@ -10,8 +10,9 @@ use tonic::metadata::MetadataValue;
 
 use super::balance::Member;
 use super::client::{Client, Method};
-use super::error::{Error, NO_LEADER};
+use super::error::Error;
 use super::etcdserverpb::{StatusRequest, StatusResponse};
+use crate::Reason;
 
 /// How long members have to fail before that is reported. An election or a restart is often over
 /// sooner.
@@ -79,7 +80,7 @@ impl Client {
             Err(_) => return Condition::Silent,
             Ok(Ok(status)) if status.leader == 0 => return Condition::NoLeader,
             Ok(Ok(_)) => return Condition::HasLeader,
-            Ok(Err(status)) if !status.message().starts_with("etcdserver: ") => {
+            Ok(Err(status)) if !Error::from(status.clone()).is_from_etcd() => {
                 return Condition::Failed(status.into());
             }
             // The member requires a login, but it checks `hasleader` before authentication.
@@ -88,7 +89,9 @@ impl Client {
             }
         };
         match ask(request).await {
-            Ok(Err(status)) if status.message() == NO_LEADER => Condition::NoLeader,
+            Ok(Err(status)) if Reason::of(status.message()) == Some(Reason::NoLeader) => {
+                Condition::NoLeader
+            }
             // The member waits for an election.
             Err(_) => Condition::NoLeader,
             Ok(_) => Condition::HasLeader,

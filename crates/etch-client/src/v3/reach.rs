@@ -90,6 +90,9 @@ impl Client {
         // It is normal that the client's endpoints lead to other members, so the error omits them.
         mismatches.retain(|(position, _)| *position < advertised.len());
         mismatches.sort_by_key(|(position, _)| *position);
+        let leads_elsewhere = mismatches
+            .iter()
+            .any(|it| matches!(it.1, Mismatch::OtherMember(_) | Mismatch::OtherCluster));
         let mut reasons = Vec::new();
         for (position, mismatch) in mismatches {
             match mismatch {
@@ -104,7 +107,8 @@ impl Client {
         if reasons.is_empty() {
             reasons.push("the member advertises no client URL".to_owned());
         }
-        Err(Error::Unsent(Failure::Dial(reasons.join("; "))))
+        let failure = if leads_elsewhere { Failure::WrongMember } else { Failure::Dial };
+        Err(Error::Unsent(failure(reasons.join("; "))))
     }
 
     /// Whether `member` advertises a client URL that no other of `members` advertises, and that is

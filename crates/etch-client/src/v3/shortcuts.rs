@@ -4,16 +4,13 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use tonic::Status;
 
-use super::etcdserverpb::range_request::SortOrder;
-use super::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use super::etcdserverpb::WatchCreateRequest;
 use super::failover::Failover;
 use super::mvccpb::KeyValue;
-use super::{Client, Config, Error, Event, RangeResponse, error, op};
+use super::{Client, Config, Error, Event, op};
 
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-const PAGE_KEYS: i64 = 1000;
 
 impl Client {
     /// Connects with the default settings and a timeout of 10 s for each call. For a user or a
@@ -66,34 +63,6 @@ impl Client {
         Ok(self.delete_range(op::delete(key)).await?.deleted > 0)
     }
 
-    /// Reads a range in key order, in pages of `request.limit` keys, or 1,000 if that is 0. All
-    /// pages show one revision, which is in their headers.
-    ///
-    /// The stream ends with an error if that revision is compacted meanwhile
-    /// ([`Error::is_compacted`]), or if the request asks for another order.
-    pub fn pages(&self, request: RangeRequest) -> BoxStream<'static, Result<RangeResponse, Error>> {
-        let limit = if request.limit > 0 { request.limit } else { PAGE_KEYS };
-        let first = Some((self.clone(), RangeRequest { limit, ..request }));
-        let pages = stream::try_unfold(first, async |next| {
-            let Some((client, mut request)) = next else { return Ok(None) };
-            if request.sort_target != 0 || request.sort_order() == SortOrder::Descend {
-                return Err(Status::invalid_argument("pages must be in ascending key order").into());
-            }
-            let mut page = client.range(request.clone()).await?;
-            let header = page.header.get_or_insert_default();
-            if request.revision <= 0 {
-                request.revision = header.revision;
-            }
-            header.revision = request.revision;
-            // The next page may come from a member that has to catch up with this revision.
-            request.serializable = false;
-            let last = page.kvs.last().filter(|_| page.more);
-            let key = last.map(|last| [&last.key[..], &[0]].concat().into());
-            Ok(Some((page, key.map(|key| (client, RangeRequest { key, ..request })))))
-        });
-        pages.boxed()
-    }
-
     /// Returns each event of a watch once and in order, also across failures of members.
     ///
     /// The stream ends only with an error: [`Error::is_compacted`] if events are no longer
@@ -101,7 +70,9 @@ impl Client {
     /// has cancelled the watch.
     pub fn events(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<Event, Error>> {
         let events = self.watch(request).into_stream().and_then(async |response| {
-            error::check_cancelled(&response)?;
+            if let Some(error) = response.error() {
+                return Err(error);
+            }
             Ok(stream::iter(response.events).map(Ok))
         });
         events.try_flatten().boxed()

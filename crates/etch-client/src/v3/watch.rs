@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::balance::Member;
 use super::client::{Client, Task};
-use super::error::{Error, HISTORY_CHANGED, NO_LEADER, TOKEN_OUTDATED, TOKEN_TEXTS};
+use super::error::{Error, NO_LEADER, TOKEN_REASONS};
 use super::etcdserverpb::watch_request::RequestUnion;
 use super::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchProgressRequest, WatchRequest};
 use super::login::Refusal;
@@ -24,6 +24,7 @@ use super::messages::{Event, WatchResponse};
 use super::mvccpb::KeyValue;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
+use crate::Reason;
 use crate::debug::debug_only;
 use continuity::{Check, Seen};
 pub use listing::Listing;
@@ -83,7 +84,7 @@ impl WatchResponse {
     /// has `canceled` set, and the cluster's new revision in its header. Read the keys again.
     #[must_use]
     pub fn is_history_changed(&self) -> bool {
-        is_canceled_with(self, HISTORY_CHANGED)
+        is_canceled_with(self, Reason::HistoryChanged)
     }
 }
 
@@ -332,7 +333,7 @@ impl Watcher {
         WatchResponse {
             header: Some(ResponseHeader { revision, ..ResponseHeader::default() }),
             canceled: true,
-            cancel_reason: HISTORY_CHANGED.to_owned(),
+            cancel_reason: Reason::HistoryChanged.text().to_owned(),
             ..WatchResponse::default()
         }
     }
@@ -366,24 +367,24 @@ impl Watcher {
     }
 }
 
-fn is_canceled_with(response: &WatchResponse, text: &str) -> bool {
-    response.canceled && response.compact_revision == 0 && response.cancel_reason.contains(text)
+fn is_canceled_with(response: &WatchResponse, reason: Reason) -> bool {
+    response.error().is_some_and(|error| error.is(reason))
 }
 
 /// Whether the watch was cancelled for a reason that does not affect other members.
 fn has_lost_leader(response: &WatchResponse) -> bool {
-    is_canceled_with(response, NO_LEADER)
+    is_canceled_with(response, Reason::NoLeader)
 }
 
 fn asks_for_token(response: &WatchResponse) -> bool {
-    TOKEN_TEXTS.iter().any(|text| is_canceled_with(response, text))
+    TOKEN_REASONS.iter().any(|reason| is_canceled_with(response, *reason))
 }
 
 fn refusal(response: &WatchResponse) -> Option<Refusal> {
-    if is_canceled_with(response, TOKEN_OUTDATED) {
+    if is_canceled_with(response, Reason::OutdatedToken) {
         return Some(Refusal::Outdated);
     }
     // Older Go servers refuse a watch with an invalid token as if the user had no permission.
-    let is_denied = is_canceled_with(response, "etcdserver: permission denied");
+    let is_denied = is_canceled_with(response, Reason::PermissionDenied);
     (is_denied || asks_for_token(response)).then_some(Refusal::Invalid)
 }

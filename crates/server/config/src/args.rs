@@ -18,8 +18,8 @@ pub(crate) struct CommandLine {
 pub(crate) enum Stop {
     /// `-h` or `--help` was given.
     Help,
-    /// The command line is invalid; the message is Go's.
-    LineError(String),
+    /// The command line is invalid: Go's message, and the name of the flag.
+    LineError(String, String),
 }
 
 /// Parses the arguments of a program, without the program's name.
@@ -29,16 +29,17 @@ pub(crate) fn parse(arguments: &[String]) -> Result<CommandLine, Stop> {
     // etcd checks the log's level and format after parsing, so a later value replaces a wrong one.
     let mut deferred: Vec<(Kind, Stop)> = Vec::new();
     while let Some(argument) = FlagArgument::take(&mut rest) {
+        let invalid = |text| Stop::LineError(text, argument.name.to_string());
         let flag = find(&argument.name).ok_or_else(|| match &*argument.name {
             "h" | "help" => Stop::Help,
-            _ => Stop::LineError(argument.unknown()),
+            _ => invalid(argument.unknown()),
         })?;
-        let value = argument.take_value(flag.is_switch(), &mut rest).map_err(Stop::LineError)?;
+        let value = argument.take_value(flag.is_switch(), &mut rest).map_err(invalid)?;
         let value = value.to_string_lossy().into_owned();
         deferred.retain(|(kind, _)| *kind != flag.kind);
         if let Err(reason) = flag.check(&value) {
             let is_bad_boolean = flag.is_switch() && parse_bool(&value).is_none();
-            let error = Stop::LineError(argument.invalid(is_bad_boolean, &value, &reason));
+            let error = invalid(argument.invalid(is_bad_boolean, &value, &reason));
             if !matches!(flag.kind, Kind::Level | Kind::Format) {
                 return Err(error);
             }
@@ -133,10 +134,10 @@ mod tests {
             ),
         ];
         for (line, text) in cases {
-            assert_eq!(
-                parse(&split(line)).unwrap_err(),
-                Stop::LineError(text.to_owned()),
-                "{line}"
+            let stop = parse(&split(line)).unwrap_err();
+            assert!(
+                matches!(&stop, Stop::LineError(found, _) if found == text),
+                "{line}: {stop:?}"
             );
         }
         assert_eq!(parse(&split("--name a -h --nope")).unwrap_err(), Stop::Help);

@@ -40,9 +40,10 @@ pub enum Outcome {
 /// Why the process cannot start. [`ConfigError::exit_code`] gives the exit code.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// The command line is malformed; the text and the usage are printed to stderr.
+    /// The command line is malformed; the text and the usage are printed to stderr. The second
+    /// field is the name of the flag.
     #[error("{0}\n{USAGE}")]
-    Syntax(String),
+    Syntax(String, String),
     /// The setting exists in etcd, but this server does not support it.
     #[error("{what} is not supported: {reason}")]
     NotSupported {
@@ -77,7 +78,7 @@ impl ConfigError {
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Syntax(_) => 2,
+            Self::Syntax(..) => 2,
             Self::NotSupported { exit_code, .. } => *exit_code,
             Self::Shadowed { .. } | Self::AdvertiseMissing | Self::Verify(_) => 1,
         }
@@ -217,7 +218,7 @@ pub(crate) fn parse_with_notes(
         Err(Stop::Help) => {
             return Ok(Outcome::Print { stdout: flags_help(), stderr: USAGE.to_owned() });
         }
-        Err(Stop::LineError(text)) => return Err(ConfigError::Syntax(text)),
+        Err(Stop::LineError(text, flag)) => return Err(ConfigError::Syntax(text, flag)),
     };
     if let Some(operand) = line.operands.first() {
         return Err(ConfigError::Verify(format!("'{operand}' is not a valid flag")));
@@ -247,9 +248,10 @@ pub(crate) fn build_config(
         let lists = given.iter().filter(|(flag, ..)| flag.name == FLAG.feature_gates.name);
         let joined = gates::join(lists.map(|(_, list, _)| list.as_str()));
         gates.value = joined.map_err(|reason| match gates.source {
-            Source::CommandLine => {
-                ConfigError::Syntax(format!("invalid value for flag -feature-gates: {reason}"))
-            }
+            Source::CommandLine => ConfigError::Syntax(
+                format!("invalid value for flag -feature-gates: {reason}"),
+                "feature-gates".to_owned(),
+            ),
             Source::Environment | Source::File => ConfigError::Verify(reason),
         })?;
     }

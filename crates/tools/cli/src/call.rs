@@ -111,7 +111,8 @@ impl Flags {
         table: &'static [Flag],
         args: &[OsString],
     ) -> Result<(Self, Vec<OsString>), String> {
-        crate::parse::go_flag::leading(table, args).map(|parsed| (parsed.flags, parsed.arguments))
+        let parsed = crate::parse::go_flag::leading(table, args).map_err(|error| error.text)?;
+        Ok((parsed.flags, parsed.arguments))
     }
 
     pub(crate) fn table(&self) -> &'static [Flag] {

@@ -174,7 +174,7 @@ impl Command {
     /// # Errors
     /// The error message of Go's package `flag` if a flag is wrong.
     pub fn parse(&'static self, args: &[OsString]) -> Result<Call, String> {
-        crate::parse::posix::parse(&[], &[self], args)
+        crate::parse::posix::parse(&[], &[self], args).map_err(|error| error.text)
     }
 
     /// The commands in a group; empty for a command that calls a function.

@@ -32,7 +32,7 @@ mod suggest;
 mod table;
 mod time;
 
-pub use advice::{TlsFlags, connection_hint};
+pub use advice::{Fault, TlsFlags, connection_fault, connection_hint};
 pub use call::{Call, Flags};
 pub use completion::{SHELLS, script};
 pub use environment::Leftovers;
@@ -41,6 +41,7 @@ pub use grammar::{Action, Command, Flag, Kind};
 pub use io_text::{io_text, start_text, status_text};
 pub use man::pages;
 pub use output::{hint, note, print, print_bytes};
+pub use parse::Mistake;
 pub use password::{ask as ask_password, leave_signals, read as read_password};
 pub use program::{Program, Request, Style};
 pub use progress::{ElapsedTime, ProgressBar};

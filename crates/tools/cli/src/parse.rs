@@ -24,6 +24,36 @@ pub(crate) struct Parsed {
     pub(crate) separator: Option<usize>,
 }
 
+/// What is wrong with a command line. It is among the [causes](crate::Stop::causes) of the error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Mistake {
+    /// No command has this name.
+    UnknownCommand,
+    /// No flag has this name, which is given without dashes.
+    UnknownFlag(String),
+    /// The value of the flag with this name is missing or invalid.
+    BadValue(String),
+    /// The word has too many dashes, or no name.
+    BadSyntax,
+}
+
+/// A mistake, with the message of Go's parser.
+#[derive(Debug)]
+pub(crate) struct ParseError {
+    pub(crate) mistake: Mistake,
+    pub(crate) text: String,
+}
+
+impl ParseError {
+    fn unknown(name: &str, text: String) -> Self {
+        Self { mistake: Mistake::UnknownFlag(name.to_owned()), text }
+    }
+
+    fn bad_value(flag: &Flag, text: String) -> Self {
+        Self { mistake: Mistake::BadValue(flag.names[0].to_owned()), text }
+    }
+}
+
 impl Parsed {
     fn of(flags: &'static [Flag]) -> Self {
         Self { flags: Flags::of(flags), ..Self::default() }

@@ -9,7 +9,7 @@ use crate::call::Call;
 use crate::grammar::{Action, Command, Flag, find};
 use crate::help;
 use crate::output::print;
-use crate::parse::{go_flag, posix};
+use crate::parse::{Mistake, ParseError, go_flag, posix};
 use crate::stop::Stop;
 use crate::suggest;
 
@@ -97,15 +97,21 @@ impl Program {
         suggest::command(self.commands, args)
     }
 
-    /// Returns a hint for a parse error about one of the program's own flags.
+    /// Returns a hint for one of the program's own flags, which another parser has refused.
     #[must_use]
-    pub fn suggest_flag(&self, error: &str) -> Option<String> {
-        suggest::flag(error, &[self.globals])
+    pub fn explain_flag(&self, name: &str) -> Option<String> {
+        let is_known = self.globals.iter().any(|flag| flag.names.contains(&name));
+        let mistake = if is_known { Mistake::BadValue } else { Mistake::UnknownFlag };
+        self.suggest_flag(&mistake(name.to_owned()))
+    }
+
+    fn suggest_flag(&self, mistake: &Mistake) -> Option<String> {
+        suggest::flag(mistake, &[self.globals])
     }
 
     fn read_go_flag(&'static self, args: &[OsString]) -> Result<Request, Stop> {
         let globals = go_flag::leading(self.globals, args).map_err(|error| {
-            misuse(&error, ". ", &help::program(self)).with_hints(self.suggest_flag(&error))
+            misuse(&error, ". ", &help::program(self)).with_hints(self.suggest_flag(&error.mistake))
         })?;
         if globals.flags.is("help") {
             return Ok(Request::Print(help::program(self)));
@@ -147,7 +153,8 @@ impl Program {
             Action::Run(run) => {
                 let parsed = go_flag::anywhere(command.flags, args).map_err(|error| {
                     let place = self.place_of(&error, command);
-                    let hint = suggest::flag(&error, &[command.flags]).filter(|_| place.is_empty());
+                    let hint = suggest::flag(&error.mistake, &[command.flags])
+                        .filter(|_| place.is_empty());
                     misuse(&error, ": ", &usage).followed_by(&place).with_hints(hint)
                 })?;
                 if parsed.flags.is("help") {
@@ -171,9 +178,9 @@ impl Program {
     }
 
     /// Returns a hint if the unknown flag is a global one, which must come before the command.
-    fn place_of(&self, error: &str, command: &Command) -> String {
-        let name = error.strip_prefix(go_flag::UNDEFINED).unwrap_or_default();
-        if !self.globals.iter().any(|flag| flag.names.contains(&name)) {
+    fn place_of(&self, error: &ParseError, command: &Command) -> String {
+        let Mistake::UnknownFlag(name) = &error.mistake else { return String::new() };
+        if !self.globals.iter().any(|flag| flag.names.contains(&name.as_str())) {
             return String::new();
         }
         let (program, command) = (self.name, command.name);
@@ -202,13 +209,14 @@ impl Program {
         let (path, args) = self.find_posix(args)?;
         let call = posix::parse(self.globals, &path, &args).map_err(|error| {
             let own = path.last().map_or(&[][..], |command| command.flags);
-            let (stop, help) = (Stop::error(1, &error), help::of(self, &path));
+            let (stop, help) = (Stop::error(1, &error.text), help::of(self, &path));
             let stop = if self.has_help_on_stdout {
                 stop.with_help(help)
             } else {
                 stop.followed_by(&help)
             };
-            stop.with_hints(suggest::flag(&error, &[own, self.globals]))
+            stop.with_hints(suggest::flag(&error.mistake, &[own, self.globals]))
+                .caused_by(error.mistake)
         })?;
         if call.flags.is("help") {
             return help(&path);
@@ -253,7 +261,7 @@ impl Program {
                 None if path.is_empty() => {
                     // A mistyped switch consumed the command as its value.
                     let error = posix::parse(self.globals, &[], &others).err();
-                    let flag = error.and_then(|error| self.suggest_flag(&error));
+                    let flag = error.and_then(|error| self.suggest_flag(&error.mistake));
                     let hint = flag.or_else(|| suggest::command(commands, rest));
                     return Err(self.unknown(arg).with_hints(hint));
                 }
@@ -284,6 +292,7 @@ impl Program {
                 "Error: unknown command {arg:?} for {name:?}\nRun '{name} --help' for usage.\n"
             ),
         )
+        .caused_by(Mistake::UnknownCommand)
     }
 }
 
@@ -293,8 +302,11 @@ fn is_flag(arg: &OsStr) -> bool {
 
 /// Builds the error for wrong flags. The error message and the help go to standard output; only the
 /// message goes to standard error.
-fn misuse(error: &str, separator: &str, help: &str) -> Stop {
-    Stop::plain(error).with_help(format!("Incorrect Usage{separator}{error}\n\n{help}"))
+fn misuse(error: &ParseError, separator: &str, help: &str) -> Stop {
+    let ParseError { mistake, text } = error;
+    Stop::plain(text)
+        .with_help(format!("Incorrect Usage{separator}{text}\n\n{help}"))
+        .caused_by(mistake.clone())
 }
 
 /// Builds the error for an unknown command after `help`. The v2 commands of etcdctl exit with code
@@ -302,5 +314,6 @@ fn misuse(error: &str, separator: &str, help: &str) -> Stop {
 fn no_topic(commands: &[Command], args: &[OsString]) -> Stop {
     let name = args.first().map(|name| name.to_string_lossy()).unwrap_or_default();
     Stop::new(3, format!("No help topic for '{name}'\n"))
+        .caused_by(Mistake::UnknownCommand)
         .with_hints(suggest::command(commands, args))
 }

@@ -1,7 +1,9 @@
 //! The exit code and error message of a command that failed.
 
+use std::any::Any;
 use std::fmt::Display;
 use std::io::Write as _;
+use std::sync::Arc;
 
 use crate::escape::{escape, escape_lines};
 use crate::output::print;
@@ -14,19 +16,29 @@ pub(crate) fn hint_line(text: &str) -> String {
 }
 
 /// The exit code and error message with which a program ends.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Stop {
     code: i32,
     text: String,
     /// Help text that is printed on standard output.
     help: String,
+    /// The errors behind the text, so that nobody has to search it.
+    causes: Vec<Arc<dyn Any + Send + Sync>>,
 }
+
+impl PartialEq for Stop {
+    fn eq(&self, other: &Self) -> bool {
+        (self.code, &self.text, &self.help) == (other.code, &other.text, &other.help)
+    }
+}
+
+impl Eq for Stop {}
 
 impl Stop {
     /// Exits with this exit code and text. No newline is added.
     #[must_use]
     pub fn new(code: i32, text: impl Into<String>) -> Self {
-        Self { code, text: text.into(), help: String::new() }
+        Self { code, text: text.into(), help: String::new(), causes: Vec::new() }
     }
 
     /// Exits with this exit code and without text.
@@ -45,6 +57,18 @@ impl Stop {
     #[must_use]
     pub fn error(code: i32, text: impl Display) -> Self {
         Self::new(code, format!("Error: {text}\n"))
+    }
+
+    /// Records an error behind the text. It is not printed.
+    #[must_use]
+    pub fn caused_by(mut self, error: impl Any + Send + Sync) -> Self {
+        self.causes.push(Arc::new(error));
+        self
+    }
+
+    /// Returns the recorded errors of one type.
+    pub fn causes<E: Any>(&self) -> impl Iterator<Item = &E> {
+        self.causes.iter().filter_map(|cause| cause.downcast_ref())
     }
 
     /// Replaces the exit code.

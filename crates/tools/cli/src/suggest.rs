@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use crate::grammar::{Command, Flag, HELP, Kind};
-use crate::parse::go_flag;
+use crate::parse::Mistake;
 
 /// Maximum number of suggestions for one mistake.
 const SUGGESTIONS_MAX: usize = 5;
@@ -40,17 +40,17 @@ pub(crate) fn command(commands: &[Command], args: &[OsString]) -> Option<String>
     did_you_mean(&found)
 }
 
-/// Returns a hint for the error message of one of the parsers.
-pub(crate) fn flag(error: &str, tables: &[&'static [Flag]]) -> Option<String> {
+/// Returns a hint for a mistake in a flag.
+pub(crate) fn flag(mistake: &Mistake, tables: &[&'static [Flag]]) -> Option<String> {
     let flags = || tables.iter().copied().flatten().chain([&HELP]);
-    let unknown = error
-        .strip_prefix("unknown flag: --")
-        .or_else(|| error.strip_prefix(go_flag::UNDEFINED))
-        .or_else(|| Some(error.strip_prefix("unknown shorthand flag: ")?.split_once(" in -")?.1));
-    let Some(unknown) = unknown else {
-        let is_named = |flag: &&Flag| flag.names.iter().any(|name| names_flag(error, name));
-        return value(flags().find(is_named)?);
+    let unknown = match mistake {
+        Mistake::UnknownFlag(name) => name,
+        Mistake::BadValue(name) => {
+            return value(flags().find(|flag| flag.names.contains(&name.as_str()))?);
+        }
+        Mistake::UnknownCommand | Mistake::BadSyntax => return None,
     };
+
     if unknown.starts_with(|letter: char| letter.is_ascii_digit()) {
         return Some("put `--` before arguments that begin with a dash".to_owned());
     }
@@ -59,12 +59,6 @@ pub(crate) fn flag(error: &str, tables: &[&'static [Flag]]) -> Option<String> {
     let found: Vec<String> =
         nearest(unknown, names).iter().map(|name| format!("--{name}")).collect();
     did_you_mean(&found)
-}
-
-/// Whether an error message about a missing or invalid value names this flag.
-fn names_flag(error: &str, name: &str) -> bool {
-    error.ends_with(&format!("-{name}"))
-        || [":", "\" flag"].iter().any(|end| error.contains(&format!("-{name}{end}")))
 }
 
 /// Says which values a flag takes.

@@ -7,12 +7,11 @@ use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUni
 use etch_client::etcdserverpb::request_op::Request;
 use etch_client::etcdserverpb::{Compare, DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
 use etch_client::v2::{Delete, Error, Get};
-use etch_client::{Client, prefix_end};
+use etch_client::{Client, op};
+use futures_util::TryStreamExt as _;
 
 use crate::backend::Backend;
 
-/// Number of keys in one v3 response.
-const PAGE_MAX_KEYS: i64 = 1000;
 /// Maximum number of entries that one scan returns.
 const FOUND_MAX: usize = 200_000;
 /// Timeout for a v2 request.
@@ -44,21 +43,14 @@ pub(crate) async fn find(
         }
     };
     let prefix = format!("{}/", backend.root);
-    let mut request = RangeRequest {
-        range_end: prefix_end(prefix.as_bytes()).into(),
-        key: prefix.clone().into(),
-        limit: PAGE_MAX_KEYS,
-        keys_only: backend.has_plain_ids(),
-        ..RangeRequest::default()
-    };
-    let mut has_more = backend.store != Store::V2;
-    while has_more {
-        let page = client.range(request.clone()).await.map_err(|error| error.to_string())?;
-        has_more = page.more && !page.kvs.is_empty();
-        for pair in page.kvs {
-            request.key = [&pair.key[..], &[0]].concat().into();
-            let Ok(key) = String::from_utf8(pair.key.to_vec()) else { continue };
-            consider(key, &pair.value, Version::V3 { revision: pair.mod_revision });
+    if backend.store != Store::V2 {
+        let range = RangeRequest { keys_only: backend.has_plain_ids(), ..op::get_prefix(&prefix) };
+        let mut pages = client.pages(range);
+        while let Some(page) = pages.try_next().await.map_err(|error| error.to_string())? {
+            for pair in page.kvs {
+                let Ok(key) = String::from_utf8(pair.key.to_vec()) else { continue };
+                consider(key, &pair.value, Version::V3 { revision: pair.mod_revision });
+            }
         }
     }
     let mut nodes = Vec::new();

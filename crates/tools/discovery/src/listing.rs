@@ -6,6 +6,7 @@ use std::time::Duration;
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::mvccpb::KeyValue;
 use etch_client::{Client, Error};
+use futures_util::TryStreamExt as _;
 use registry::{Instance, Layout, State, Status, Zone};
 use tokio::time::Instant;
 use tonic::Code;
@@ -14,9 +15,8 @@ use crate::changes::Changes;
 use crate::outage::{PAUSE, is_outage};
 use crate::v2_keys::{V2Keys, V2Pairs};
 
-/// Maximum number of keys in one response. A page that is too large is halved.
+/// Maximum number of keys in one response.
 const PAGE_MAX_KEYS: i64 = 2000;
-const PAGE_MAX_BYTES: usize = 16 << 20;
 /// Maximum size of the keys and values of all instances: about a million typical instances.
 const LISTING_MAX_BYTES: usize = 128 << 20;
 /// How many times a listing restarts because its revision was compacted between two pages.
@@ -141,52 +141,47 @@ impl Pairs {
         (first, end): (String, String),
         revision: i64,
     ) -> Result<Self, Error> {
-        let client = client.with_response_limit(PAGE_MAX_BYTES);
         let mut found = Self { revision, first, pairs: Vec::new() };
-        let (mut limit, mut bytes, mut restarts) = (PAGE_MAX_KEYS, 0, 0);
+        let mut restarts = 0;
         loop {
-            let key = found.pairs.last().map_or_else(
-                || found.first.clone().into(),
-                |last| [&last.key[..], b"\0"].concat().into(),
-            );
-            let request = RangeRequest {
-                key,
-                range_end: end.clone().into(),
-                limit,
-                revision: found.revision,
-                ..Default::default()
-            };
-            match client.range(request).await {
-                Err(error) if error.is_too_large() && limit > 1 => limit /= 2,
+            match found.fill(client, &end).await {
                 Err(error)
                     if error.code() == Some(Code::PermissionDenied)
                         && !found.first.ends_with('/') =>
                 {
-                    found.first.push('/')
+                    found.first.push('/');
                 }
                 Err(error) if error.code() == Some(Code::OutOfRange) && restarts < RESTARTS_MAX => {
-                    found = Self { revision: 0, pairs: Vec::new(), ..found };
-                    bytes = 0;
+                    found.revision = 0;
                     restarts += 1;
                 }
-                Err(error) => return Err(error),
-                Ok(page) => {
-                    if found.revision == 0 {
-                        found.revision = page.header.map_or(0, |header| header.revision);
-                    }
-                    bytes += page.kvs.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
-                    if bytes > LISTING_MAX_BYTES {
-                        let text = "the instances exceed 128 MiB; name a single service";
-                        return Err(tonic::Status::resource_exhausted(text).into());
-                    }
-                    let is_last = !page.more || page.kvs.is_empty();
-                    found.pairs.extend(page.kvs);
-                    if is_last {
-                        return Ok(found);
-                    }
-                }
+                outcome => return outcome.map(|()| found),
             }
         }
+    }
+
+    /// Replaces the pairs by those of the range that ends before `end`.
+    async fn fill(&mut self, client: &Client, end: &str) -> Result<(), Error> {
+        let mut pages = client.pages(RangeRequest {
+            key: self.first.clone().into(),
+            range_end: end.to_owned().into(),
+            limit: PAGE_MAX_KEYS,
+            revision: self.revision,
+            ..Default::default()
+        });
+        self.pairs.clear();
+
+        let mut bytes = 0;
+        while let Some(page) = pages.try_next().await? {
+            bytes += page.kvs.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
+            if bytes > LISTING_MAX_BYTES {
+                let text = "the instances exceed 128 MiB; name a single service";
+                return Err(tonic::Status::resource_exhausted(text).into());
+            }
+            self.revision = page.header.unwrap_or_default().revision;
+            self.pairs.extend(page.kvs);
+        }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etch_client::{Error, ErrorKind};
+use etch_client::{Error, ErrorKind, Reason};
 use tonic::Code;
 
 /// Delay before a request is repeated after an outage.
@@ -17,7 +17,7 @@ pub(crate) fn is_outage(error: &Error) -> bool {
     );
     is_cut_short
         || error.is_passing()
-        || error.is_text("etcdserver: too many requests")
+        || error.is(Reason::Overloaded)
         || matches!(error, Error::DeadlineExceeded { .. })
 }
 
@@ -28,6 +28,14 @@ pub(crate) fn describe(error: &Error) -> String {
         return format!("the cluster rejects the password; update --password-file: {cause}");
     }
     format!("the cluster is not responding: {cause}")
+}
+
+/// The reason of a refusal; after a timeout, that of the last attempt.
+pub(crate) fn reason(error: &Error) -> Option<Reason> {
+    match error {
+        Error::DeadlineExceeded { last: Some(last) } => last.reason(),
+        _ => error.reason(),
+    }
 }
 
 /// The error message; after a timeout, that of the last attempt.

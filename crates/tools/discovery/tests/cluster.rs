@@ -38,7 +38,7 @@ impl Site {
 
     fn registrar(&self, timing: Timing) -> Registrar {
         let reports = Arc::clone(&self.reports);
-        Registrar::start(&self.client, timing, move |line| {
+        Registrar::start(&self.client, timing, move |line, _| {
             reports.lock().push(line.to_owned());
         })
     }
@@ -285,7 +285,7 @@ async fn reads_and_registrations_fail_over_from_unresponsive_members() {
     }
     assert!(failures <= silent.len(), "{failures}");
 
-    let registrar = Registrar::start(&client, QUICK, |_| {});
+    let registrar = Registrar::start(&client, QUICK, |_, _| {});
     let entry = Entry { key: "/a".into(), value: "1".into(), store: Store::Both };
     registrar.set("a", vec![entry]).unwrap();
     site.both_have("/a", Some("1"));

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etch_client::etcdserverpb::{MemberListRequest, MoveLeaderRequest, RangeRequest};
-use etch_client::{Client, Status};
+use etch_client::{Client, Reason, Status};
 use proto::etch as pb;
 use rpc::raw::{decode, encode};
 
@@ -77,7 +77,7 @@ impl Emulation {
         // `Status` would name the leader, but some releases allow it only to root.
         let path = "/etcdserverpb.Cluster/MemberList";
         let (list, has_leader) = match client.requiring_leader().relay(path, Bytes::new()).await {
-            Err(error) if error.is_text("etcdserver: no leader") => {
+            Err(error) if error.is(Reason::NoLeader) => {
                 (client.member_list(MemberListRequest::default()).await?, false)
             }
             list => (decode(&list?)?, true),

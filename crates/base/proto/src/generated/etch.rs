@@ -477,6 +477,9 @@ pub struct ArchiveProgress {
     pub unix_ms: i64,
     #[prost(int64, tag = "6")]
     pub lag_max_ms: i64,
+    /// Whether a restore would take another cluster's history.
+    #[prost(bool, tag = "7")]
+    pub is_ambiguous: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SamplesRequest {

@@ -160,7 +160,7 @@ pub(super) async fn clean_up(session: &Session, prefix: &[u8]) -> Result<(), Sto
     };
     let deleted = client.delete_range(request).await.map_err(|error| {
         let text = format!("FAIL: Cleanup failed during key deletion: ERROR({error})\n");
-        Stop::new(FAILED, text)
+        Stop::new(FAILED, text).caused_by(error)
     })?;
     if session.call.flags.is("auto-compact") {
         compact(&client, deleted.header.map_or(0, |header| header.revision)).await?;

@@ -2,27 +2,16 @@
 
 use std::time::SystemTime;
 
+use cli::{Fault, connection_fault};
 use diagnosis::{Follower, Observation, Report, Syncs};
 use etch_client::etcdserverpb::{StatusRequest, StatusResponse};
 use etch_client::proto::etch::{Certificate, MemberState, MembersResponse};
 use etch_client::v2::Document;
-use etch_client::{Client, Code, Error};
+use etch_client::{Client, Code, Error, ErrorKind, Reason};
 use serde_json::Value;
 
 use super::metrics::Metrics;
 use super::route::Route;
-
-/// Parts of error messages, with the value of [`MemberState::failure`] for each.
-const FAILURES: [(&str, &str); 8] = [
-    ("connection refused", "refused"),
-    ("lookup ", "name"),
-    ("tls: ", "tls"),
-    ("x509: ", "tls"),
-    ("no route", "unreachable"),
-    ("unreachable", "unreachable"),
-    ("timeout", "timeout"),
-    ("deadline exceeded", "timeout"),
-];
 
 /// Observes one member, in rounds.
 pub(super) struct Probe {
@@ -200,12 +189,20 @@ fn record_failure(member: &mut MemberState, error: &Error) -> Option<Observation
     if matches!(
         error.code(),
         Some(Code::PermissionDenied | Code::Unauthenticated | Code::InvalidArgument)
-    ) || text.ends_with("permission denied") && error.connection_failure().is_none()
+    ) || error.is(Reason::PermissionDenied)
     {
         return Some(Observation { gap: text, ..Observation::default() });
     }
-    let failure = FAILURES.iter().find(|(part, _)| text.contains(part));
-    failure.map_or("other", |(_, name)| name).clone_into(&mut member.failure);
+
+    let failure = match (connection_fault(&text), error.kind()) {
+        (Some(Fault::Refused), _) => "refused",
+        (Some(Fault::Name), _) => "name",
+        (Some(Fault::Tls), _) | (_, ErrorKind::Tls) => "tls",
+        (Some(Fault::Unreachable), _) => "unreachable",
+        (Some(Fault::Timeout), _) | (_, ErrorKind::Timeout) => "timeout",
+        _ => "other",
+    };
+    failure.clone_into(&mut member.failure);
     member.failure_text = text;
     None
 }

@@ -2,7 +2,7 @@
 
 use etch_client::etcdserverpb::Member;
 use etch_client::proto::etch::{MemberState, MembersResponse};
-use etch_client::{Client, Error, ErrorKind};
+use etch_client::{Client, Error, ErrorKind, Failure};
 
 /// All that is needed to reach a member.
 pub(super) struct Route {
@@ -43,7 +43,7 @@ impl Route {
     /// Returns a client for the server that has taken over the member's own URLs, if the `error`
     /// from [`Self::reach`] shows that there may be one.
     pub(super) fn stranger(&self, error: &Error) -> Option<Client> {
-        if self.own_urls.is_empty() || !error.to_string().contains("leads to another") {
+        if self.own_urls.is_empty() || !matches!(error, Error::Unsent(Failure::WrongMember(_))) {
             return None;
         }
         self.client.with_members(self.own_urls.clone()).ok()

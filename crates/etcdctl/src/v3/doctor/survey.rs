@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use diagnosis::Examination;
 use etch_client::etcdserverpb::{LeaseRevokeRequest, MemberListRequest, RangeRequest};
 use etch_client::proto::etch::{MemberState, MembersResponse};
-use etch_client::{Client, Code, Error, Status, User};
+use etch_client::{Client, Code, Error, Reason, Status, User};
 use futures_util::future::{join_all, select_ok};
 
 use super::probe::{Probe, error_text, unix_ms};
@@ -70,11 +70,13 @@ async fn survey(client: &Client, depth: Depth) -> Result<(MembersResponse, Vec<R
     let (mut views, mut checks, mut failure) = (Vec::new(), Vec::new(), Error::NoEndpoints);
     for (endpoint, outcome) in endpoints.into_iter().zip(outcomes) {
         match outcome {
-            Ok(view) => views.push((endpoint, view)),
+            Ok(Some(view)) => views.push((endpoint, view)),
+            Ok(None) if failure.code().is_none() => {
+                failure = Status::failed_precondition(HIDDEN_MEMBERS).into();
+            }
+            Ok(None) => {}
             Err(error) => {
-                let works = error.is_text("etcdserver: rpc not supported for learner")
-                    || error.is_text(HIDDEN_MEMBERS);
-                if !works {
+                if !error.is(Reason::Learner) {
                     checks.push((endpoint, Err(error_text(&error))));
                 }
                 // A rejection says more than an endpoint that is down.
@@ -146,7 +148,7 @@ async fn times_out(client: &Client, depth: Depth) -> bool {
         error
             .filter(|it| {
                 matches!(it.code(), None | Some(Code::DeadlineExceeded | Code::Unavailable))
-                    || it.is_text("context deadline exceeded")
+                    || it.is(Reason::DeadlineExceeded)
             })
             .map_or(Ok(()), Err)
     };
@@ -154,18 +156,18 @@ async fn times_out(client: &Client, depth: Depth) -> bool {
     !requests.is_empty() && select_ok(requests).await.is_err()
 }
 
-/// Returns an etch member's view, or only the list of members.
-async fn view_from(client: Client) -> Result<MembersResponse, Error> {
+/// Returns an etch member's view, or only the list of members; `None` if a proxy hides them.
+async fn view_from(client: Client) -> Result<Option<MembersResponse>, Error> {
     let listed = client.member_list(MemberListRequest { linearizable: false }).await?;
     let header = listed.header.unwrap_or_default();
     let timeout = EXAMINATION_TIMEOUT + client.dial_timeout();
     if let Some(view) = client.with_time_limit(Some(timeout)).member_states().await? {
-        return Ok(view);
+        return Ok(Some(view));
     }
 
     // A gRPC proxy lists only proxies, without IDs.
     if listed.members.iter().all(|member| member.id == 0) {
-        return Err(Status::failed_precondition(HIDDEN_MEMBERS).into());
+        return Ok(None);
     }
 
     let members = listed.members.into_iter().map(|member| MemberState {
@@ -176,12 +178,12 @@ async fn view_from(client: Client) -> Result<MembersResponse, Error> {
         is_learner: member.is_learner,
         ..MemberState::default()
     });
-    Ok(MembersResponse {
+    Ok(Some(MembersResponse {
         members: members.collect(),
         cluster_id: header.cluster_id,
         local: header.member_id,
         ..MembersResponse::default()
-    })
+    }))
 }
 
 async fn examine_from_outside(

@@ -4,11 +4,12 @@ use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Stop};
 use etch_client::etcdserverpb::alarm_request::AlarmAction;
-use etch_client::etcdserverpb::{AlarmRequest, RangeRequest};
-use etch_client::{Client, Error};
+use etch_client::etcdserverpb::{AlarmRequest, AlarmType, RangeRequest};
+use etch_client::{Client, Error, Reason};
 use tokio::task::JoinSet;
 
 use super::{CLUSTER, targets};
+use crate::v3::advice;
 use crate::v3::session::{self, FAILED, Session};
 use crate::v3::show::{Health, Healths, alarm_name};
 
@@ -25,47 +26,78 @@ fn run(call: &Call) -> Result<(), Stop> {
         for (endpoint, client) in targets(&session).await? {
             asked.spawn(async move { ask(client, endpoint).await });
         }
-        let mut found = Vec::new();
-        while let Some(Ok(health)) = asked.join_next().await {
+        let (mut found, mut failures, mut stop) =
+            (Vec::new(), Vec::new(), Stop::error(FAILED, "unhealthy cluster"));
+        while let Some(Ok((health, outcome))) = asked.join_next().await {
+            match outcome {
+                Ok(()) => {}
+                Err(Complaint::Failed(error)) => failures.push((health.endpoint.clone(), error)),
+                Err(Complaint::UnknownAlarms) => {}
+                Err(Complaint::Alarms(alarms)) => {
+                    stop = stop.with_hints(alarms.into_iter().filter_map(alarm_hint));
+                }
+            }
             found.push(health);
         }
-        let sick = found.iter().filter(|health| !health.error.is_empty());
-        let failures: Vec<_> = sick.map(|it| (it.endpoint.clone(), it.error.clone())).collect();
+
+        let is_healthy = found.iter().all(|health| health.error.is_empty());
         session.show(&Healths(found))?;
-        if failures.is_empty() {
+        if is_healthy {
             return Ok(());
         }
-        Err(session.explain(Stop::error(FAILED, "unhealthy cluster"), failures).await)
+        Err(advice::explain_members(&session, stop, failures).await)
     })
 }
 
-async fn ask(client: Result<Client, Error>, endpoint: String) -> Health {
-    let began = Instant::now();
-    let error = match client {
-        Ok(client) => complaint(&client).await,
-        Err(error) => error.to_string(),
-    };
-    Health { endpoint, took: format_duration(began.elapsed()), error }
+/// What is wrong with a member.
+enum Complaint {
+    Failed(Error),
+    UnknownAlarms,
+    Alarms(Vec<AlarmType>),
 }
 
-/// Returns what is wrong with a member; empty if it is healthy.
-async fn complaint(client: &Client) -> String {
+async fn ask(client: Result<Client, Error>, endpoint: String) -> (Health, Result<(), Complaint>) {
+    let began = Instant::now();
+    let outcome = match client {
+        Ok(client) => check(&client).await,
+        Err(error) => Err(Complaint::Failed(error)),
+    };
+
+    let error = match &outcome {
+        Ok(()) => String::new(),
+        Err(Complaint::Failed(error)) => error.to_string(),
+        Err(Complaint::UnknownAlarms) => "Unable to fetch the alarm list".to_owned(),
+        Err(Complaint::Alarms(alarms)) => {
+            let names = alarms.iter().map(|alarm| alarm_name(*alarm).to_owned() + " ");
+            format!("Active Alarm(s): {}", names.collect::<String>())
+        }
+    };
+    (Health { endpoint, took: format_duration(began.elapsed()), error }, outcome)
+}
+
+async fn check(client: &Client) -> Result<(), Complaint> {
     let read = client.range(RangeRequest { key: KEY.into(), ..RangeRequest::default() }).await;
     match read {
         Ok(_) => {}
         // `permission denied` also counts as healthy, because the permission check needs a quorum.
-        Err(error) if error.is_text("etcdserver: permission denied") => {}
-        Err(error) => return error.to_string(),
+        Err(error) if error.is(Reason::PermissionDenied) => {}
+        Err(error) => return Err(Complaint::Failed(error)),
     }
+
     let request = AlarmRequest { action: AlarmAction::Get.into(), ..AlarmRequest::default() };
-    let Ok(found) = client.alarm(request).await else {
-        return "Unable to fetch the alarm list".to_owned();
-    };
+    let found = client.alarm(request).await.map_err(|_| Complaint::UnknownAlarms)?;
     if found.alarms.is_empty() {
-        return String::new();
+        return Ok(());
     }
-    let names = found.alarms.iter().map(|alarm| alarm_name(alarm.alarm()).to_owned() + " ");
-    format!("Active Alarm(s): {}", names.collect::<String>())
+    Err(Complaint::Alarms(found.alarms.iter().map(|alarm| alarm.alarm()).collect()))
+}
+
+fn alarm_hint(alarm: AlarmType) -> Option<String> {
+    match alarm {
+        AlarmType::Nospace => advice::of_reason(Reason::NoSpace),
+        AlarmType::Corrupt => advice::of_reason(Reason::Corrupt),
+        AlarmType::None => None,
+    }
 }
 
 /// Formats a duration like Go, for example `2.96928ms` or `1.5s`.

@@ -15,7 +15,7 @@ use super::store::Stored;
 use crate::v3::session::BAD_ARGUMENTS;
 use crate::v3::v2_keys;
 
-pub(super) use read::{Tree, read_file};
+pub(super) use read::{Tree, read_file, read_whole};
 pub(super) use write::apply;
 
 /// The limits of etch's members for a path. Go's etcd has none, but fails later on larger ones.

@@ -20,7 +20,6 @@ const TRANSACTION_STEPS_MAX: usize = 100_000;
 /// What a comparison has found, apart from the differences.
 pub(super) struct Compared {
     pub(super) revision: i64,
-    pub(super) is_store_empty: bool,
     /// The number of keys that only the store has, and that were not reported.
     ignored: usize,
 }
@@ -42,16 +41,15 @@ pub(super) async fn compare(
     }
     let ignored = comparison.finish()?;
 
-    Ok(Compared { revision: listing.revision, is_store_empty: listing.total == 0, ignored })
+    Ok(Compared { revision: listing.revision, ignored })
 }
 
 pub(super) async fn apply(job: &Job<'_>, mut plan: Plan) -> Result<(), Stop> {
     let looked_at = job.call.flags.number("looked-at");
     let compared = compare(job.session, job.wanted, looked_at, job.extras, &mut plan);
-    let Compared { revision, is_store_empty, ignored } = session::until_interrupted(compared)
+    let Compared { revision, ignored } = session::until_interrupted(compared)
         .await
         .map_err(|stop| if past::is_compacted(&stop) { with_rerun_hint(stop) } else { stop })?;
-    super::remark_v2_keys(job.session, &job.wanted.prefix, is_store_empty).await;
 
     let is_planned = !plan.puts.is_empty() || !plan.deletes.is_empty();
     if !job.confirm(&mut plan, Some(revision), ignored).await? {
@@ -105,7 +103,7 @@ async fn write(job: &Job<'_>, writer: &mut Writer, mut plan: Plan, undo: &str) -
         let key = largest.key.clone();
         if matches!(writer.write_one(largest).await?, Commit::TooLarge(_)) {
             let stop = job.wanted.invalid_key(&key, "is larger than the cluster accepts");
-            return Err(stop.with_hint("raise --max-request-bytes on the members, and for etcdctl"));
+            return Err(stop.with_hint(writer.size_hint()));
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::{Call, Command, Stop, note, print};
+use etch_client::Reason;
 use etch_client::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
 
 use super::selection::select;
@@ -36,10 +37,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let added = loop {
             match session.client.member_add(request.clone()).await {
                 Ok(added) => break added,
-                Err(error)
-                    if error.is_text("etcdserver: unhealthy cluster")
-                        && Instant::now() < deadline =>
-                {
+                Err(error) if error.is(Reason::Unhealthy) && Instant::now() < deadline => {
                     tokio::time::sleep(PAUSE).await;
                 }
                 Err(error) => {

@@ -12,6 +12,7 @@ use cli::{Call, Command, Stop, TlsFlags};
 use containers::{Backend, Engine, EngineError, Settings};
 use discovery::{Registrar, Store};
 use etch_client::Client;
+use etch_client::Reason;
 use etch_client::etcdserverpb::RangeRequest;
 
 use crate::v3::advice;
@@ -75,7 +76,7 @@ async fn connect(client: &Client, options: &Options) -> Result<(), Stop> {
         if retries == Some(0) && stop.has_hint() {
             return Err(stop);
         } else if retries == Some(0) {
-            let hints = advice::explain(client, PROBE_TIME, stop.text()).await;
+            let hints = advice::hints(client, PROBE_TIME, &stop).await;
             return Err(stop.with_hints(hints));
         }
         let text = stop.text().lines().next().unwrap_or_default().trim_start_matches("Error: ");
@@ -92,7 +93,7 @@ async fn register(client: &Client, options: &Options) -> Result<(), Stop> {
         "following the containers at {}; entries go under {}/",
         engine.socket, backend.root
     ));
-    let registrar = Arc::new(Registrar::start(client, options.timing, say));
+    let registrar = Arc::new(Registrar::start(client, options.timing, |text, _| say(text)));
     tokio::select! {
         never = containers::follow(&options.settings, client, &registrar) => match never {},
         _ = ended.wait() => {}
@@ -138,9 +139,7 @@ async fn check_cluster(client: &Client, backend: &Backend) -> Result<(), Stop> {
     }
     match client.range(RangeRequest { key: key.into(), ..Default::default() }).await {
         // `permission denied` is fine: the user may have access to only some services.
-        Err(error) if !error.is_text("etcdserver: permission denied") => {
-            Err(session::failed(error))
-        }
+        Err(error) if !error.is(Reason::PermissionDenied) => Err(session::failed(error)),
         _ => Ok(()),
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn run(
         match client.with_time_limit(call.globals.time("dial-timeout")).authenticate().await {
             Ok(()) | Err(Error::DeadlineExceeded { .. }) => {}
             Err(error) => {
-                let hint = advice::of_refusal(&error.to_string());
+                let hint = advice::of_refusal(&error);
                 return Err(session::stop(BAD_CONNECTION, error).with_hints(hint));
             }
         }

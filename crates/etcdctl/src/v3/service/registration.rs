@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cli::{TlsFlags, connection_hint};
 use discovery::{Entry, Notice, Overview, OwnAddress, Registrar, Roster, own_address};
-use etch_client::{Client, Error, Txn, compare, op};
+use etch_client::{Client, Error, Reason, Txn, compare, op};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -45,7 +45,9 @@ impl<'a> Registration<'a> {
         let client = session.client.clone();
         let close_time = session.call.globals.time("command-timeout").unwrap_or_default();
         let service = settings.service.clone();
-        let registrar = Registrar::start(&client, settings.timing, move |it| trouble(&service, it));
+        let registrar = Registrar::start(&client, settings.timing, move |text, reason| {
+            trouble(&service, text, reason)
+        });
         Self {
             settings,
             client,
@@ -137,7 +139,7 @@ impl<'a> Registration<'a> {
         let Entry { key, value, .. } = Entry::of_service(zone, service);
         let known = match self.client.get(&key).await {
             // The key is optional for a user whose role does not cover it.
-            Err(error) if error.is_text("etcdserver: permission denied") => return Ok(()),
+            Err(error) if error.is(Reason::PermissionDenied) => return Ok(()),
             found => found?,
         };
         if !status.success() {
@@ -186,7 +188,11 @@ impl<'a> Registration<'a> {
                     return ip.to_string();
                 }
                 Err(why) if !std::mem::replace(&mut is_reported, true) => {
-                    trouble(service, &format!("cannot choose an address yet: {why}; trying again"));
+                    trouble(
+                        service,
+                        &format!("cannot choose an address yet: {why}; trying again"),
+                        None,
+                    );
                 }
                 Err(_) => {}
             }
@@ -211,7 +217,7 @@ fn report(service: &str, notice: Notice<'_>, is_in_service: &watch::Sender<bool>
                 instance.id
             ));
         }
-        Notice::Trouble(message) => trouble(service, message),
+        Notice::Trouble(message) => trouble(service, message, None),
     }
 }
 
@@ -220,9 +226,11 @@ pub(super) fn say(service: &str, text: &str) {
     cli::note(&format!("etcdctl: service {service}: {text}"));
 }
 
-fn trouble(service: &str, text: &str) {
+fn trouble(service: &str, text: &str, reason: Option<Reason>) {
     say(service, text);
-    if let Some(hint) = advice::of_refusal(text).or_else(|| connection_hint(text, TlsFlags::V3)) {
+    if let Some(hint) =
+        reason.and_then(advice::of_reason).or_else(|| connection_hint(text, TlsFlags::V3))
+    {
         cli::hint(&hint);
     }
 }

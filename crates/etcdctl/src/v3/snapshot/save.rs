@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use aws_lc_rs::digest::{self, SHA256};
 use cli::{Call, Command, ProgressBar, Stop, io_text, note, print};
-use etch_client::{Client, Snapshot};
+use etch_client::{Client, Error, Snapshot};
 use platform::{Advice, WriteBack};
 
 use crate::v3::session::{self, BAD_ARGUMENTS, INTERRUPTED, Session};
@@ -37,9 +37,9 @@ fn run(call: &Call) -> Result<(), Stop> {
             None => fetch.await,
             Some(limit) => tokio::time::timeout(limit, fetch)
                 .await
-                .unwrap_or_else(|_| Err("context deadline exceeded".to_owned())),
+                .unwrap_or_else(|_| Err(refused(Error::DeadlineExceeded { last: None }))),
         };
-        let endpoint = saved.map_err(|text| Stop::error(INTERRUPTED, text))?;
+        let endpoint = saved?;
         if session.client.endpoints().len() > 1 {
             note(&format!("the snapshot is from {endpoint}"));
         }
@@ -48,17 +48,23 @@ fn run(call: &Call) -> Result<(), Stop> {
 }
 
 /// Saves a snapshot. Returns the endpoint of the member that sent it.
-async fn save(client: &Client, path: &Path) -> Result<String, String> {
-    let part = Part::create(path)?;
+async fn save(client: &Client, path: &Path) -> Result<String, Stop> {
+    let part = Part::create(path).map_err(unsaved)?;
     let mut snapshot = client.snapshot().await.map_err(|error| {
-        match (error.connection_failure(), client.endpoints()) {
-            (Some(failure), endpoints) => format!("connect to {}: {failure}", endpoints.join(", ")),
-            (None, _) => error.to_string(),
-        }
+        let Some(failure) = error.connection_failure() else { return refused(error) };
+        unsaved(format!("connect to {}: {failure}", client.endpoints().join(", "))).caused_by(error)
     })?;
     receive(&mut snapshot, &part.file).await?;
-    part.finish(path)?;
+    part.finish(path).map_err(unsaved)?;
     Ok(snapshot.endpoint)
+}
+
+fn unsaved(text: String) -> Stop {
+    Stop::error(INTERRUPTED, text)
+}
+
+fn refused(error: Error) -> Stop {
+    unsaved(error.to_string()).caused_by(error)
 }
 
 /// The file under its temporary name. Dropping it deletes the file, unless it was renamed.
@@ -101,19 +107,19 @@ impl Drop for Part {
     }
 }
 
-async fn receive(snapshot: &mut Snapshot, mut file: &File) -> Result<(), String> {
+async fn receive(snapshot: &mut Snapshot, mut file: &File) -> Result<(), Stop> {
     let mut bar = ProgressBar::new("saved");
     // The last 32 bytes of a snapshot are the checksum of all bytes before them. These 32 bytes may be spread over
     // several messages.
     let (mut digest, mut tail) = (digest::Context::new(&SHA256), Vec::new());
     let mut received = 0;
-    let failed = |error| format!("could not write the snapshot: {}", io_text(&error));
+    let failed = |error| unsaved(format!("could not write the snapshot: {}", io_text(&error)));
     let synced = file.try_clone().map_err(failed)?;
     let mut write_back = WriteBack::new(move || {
         // On a member's machine, the snapshot would push the database out of the page cache.
         synced.sync_data().map(|()| platform::advise(&synced, 0, 0, Advice::DontNeed))
     });
-    while let Some(message) = snapshot.next().await.map_err(|error| error.to_string())? {
+    while let Some(message) = snapshot.next().await.map_err(refused)? {
         file.write_all(&message.blob).map_err(failed)?;
         write_back.wrote(message.blob.len()).map_err(failed)?;
         received += message.blob.len() as u64;
@@ -126,7 +132,9 @@ async fn receive(snapshot: &mut Snapshot, mut file: &File) -> Result<(), String>
     write_back.wait().map_err(failed)?;
     bar.end();
     if tail != digest.finish().as_ref() {
-        return Err("the snapshot is incomplete or corrupt: its SHA-256 does not match".to_owned());
+        return Err(unsaved(
+            "the snapshot is incomplete or corrupt: its SHA-256 does not match".to_owned(),
+        ));
     }
     Ok(())
 }

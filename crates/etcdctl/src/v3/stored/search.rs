@@ -5,8 +5,8 @@ use etch_client::browse::{FindRequest, PageEntry};
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::mvccpb::KeyValue;
 use etch_client::{Client, RangeResponse, SearchRequest, prefix_end};
+use futures_util::TryStreamExt as _;
 
-use super::Pages;
 use crate::v3::session::{BAD_ARGUMENTS, failed};
 use crate::v3::v2_keys;
 
@@ -123,9 +123,9 @@ async fn search_here(
     found: &mut dyn FnMut(Vec<KeyValue>) -> Result<(), Stop>,
 ) -> Result<RangeResponse, Stop> {
     let (is_keys_only, limit) = (request.keys_only, request.limit);
-    let mut pages = Pages::new(client.clone(), RangeRequest { keys_only: false, ..request });
+    let mut pages = client.pages(RangeRequest { keys_only: false, limit: 0, ..request });
     let mut response = RangeResponse::default();
-    while let Some(page) = pages.next().await.map_err(failed)? {
+    while let Some(page) = pages.try_next().await.map_err(failed)? {
         response.header = response.header.or(page.header);
         let contains = |bytes: &[u8]| bytes.windows(text.len()).any(|part| part == text);
         let mut kvs = page.kvs;

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use cli::Stop;
 use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use etch_client::{Error, Event, Listing, WatchResponse};
+use futures_util::TryStreamExt as _;
 
 use super::tell;
 use crate::v3::session::{FAILED, INTERRUPTED, Session, stop};
-use crate::v3::stored::Pages;
 
 /// Prints the watched keys in key order, and runs the command for each. Returns the listing
 /// after which the watch continues.
@@ -23,11 +23,11 @@ pub(super) async fn tell_current(
         ..RangeRequest::default()
     };
     // Like the watch itself, the read waits for the end of an outage.
-    let mut pages = Pages::new(session.client_without_timeout(), range);
+    let mut pages = session.client_without_timeout().pages(range);
 
     let mut listing = Listing::default();
     let mut first_header = None;
-    while let Some(page) = pages.next().await.map_err(unread)? {
+    while let Some(page) = pages.try_next().await.map_err(unread)? {
         listing.add(&page);
 
         // Later pages are read at the revision of the first, but their headers have the current one.

@@ -122,7 +122,7 @@ fn check_arguments(text: &str) -> Result<(), String> {
     }
     let line = args::parse(&words(text)).map_err(|stop| match stop {
         args::Stop::Help => "the server would only print its help; remove --help".to_owned(),
-        args::Stop::LineError(why) => why,
+        args::Stop::LineError(why, _) => why,
     })?;
     if let Some(operand) = line.operands.first() {
         return Err(format!("'{operand}' is not a valid flag"));

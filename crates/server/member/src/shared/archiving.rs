@@ -82,6 +82,8 @@ pub struct ArchiveStatus {
     /// Whether a restore would not get the newest state, because objects are missing, or because
     /// the restore would not choose this cluster's history among several in the archive.
     pub is_broken: bool,
+    /// Whether the choice among several histories is all that is wrong.
+    pub is_ambiguous: bool,
     /// The archived log (*history*) to which this member appends.
     pub history: Option<HistoryId>,
     /// The copy of the database from which a restore of the newest state would start.
@@ -170,7 +172,9 @@ impl Archiving {
         });
         let failure = status.errors.iter().flatten().next().map(ToString::to_string);
         let crash = status.has_crashed.then(|| CRASHED.to_owned());
-        let errors = crash.into_iter().chain(broken).chain(failure).chain(status.ambiguity());
+        let mut errors: Vec<String> = crash.into_iter().chain(broken).chain(failure).collect();
+        let is_ambiguous = errors.is_empty() && !status.rivals.is_empty();
+        errors.extend(status.ambiguity());
 
         ArchiveStatus {
             // After a crash, this member always reports itself as a failing writer. If it becomes
@@ -178,13 +182,14 @@ impl Archiving {
             is_writer: status.worked_at.is_some() || status.has_crashed,
             is_failing: hangs || status.has_crashed || entries_error.is_some() || lacks_needed_base,
             is_broken: status.broken.is_some() || !status.rivals.is_empty(),
+            is_ambiguous,
             history: status.history,
             base: status.base,
             safe: safe.unwrap_or_default(),
             lag: status.safe.map(|(_, at)| now - at),
             lag_max: self.pace.lag_max(),
             unix_ms,
-            error: errors.collect::<Vec<_>>().join(": "),
+            error: errors.join(": "),
             failures: status.failures,
             stored_bytes: status.stored_bytes,
         }
@@ -346,8 +351,7 @@ impl Archiving {
 
 impl Status {
     /// Returns the error message for an archive in which a restore would not choose this cluster's
-    /// history. The crate `diagnosis` recognises the message by its first words, so do not change
-    /// those words.
+    /// history.
     fn ambiguity(&self) -> Option<String> {
         let (own, rival) = self.history.zip(self.rivals.last())?;
         Some(format!(

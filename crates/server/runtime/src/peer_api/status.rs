@@ -61,6 +61,8 @@ pub struct ArchiveProgress {
     pub lag_max_ms: u64,
     /// The history that it writes; empty if it has chosen none yet.
     pub history: String,
+    /// Whether a restore would take another cluster's history.
+    pub is_ambiguous: bool,
     /// Whether another member should take over.
     pub is_failing: bool,
 }
@@ -200,6 +202,7 @@ fn archive_progress(handle: &Handle) -> Option<ArchiveProgress> {
         unix_ms: status.unix_ms,
         lag_max_ms: status.lag_max.as_secs() * 1_000,
         history: status.history.map(|id| id.to_string()).unwrap_or_default(),
+        is_ambiguous: status.is_ambiguous,
         is_failing: status.is_failing,
     })
 }

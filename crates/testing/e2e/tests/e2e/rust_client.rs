@@ -35,6 +35,19 @@ fn the_examples_can_run_twice() {
 }
 
 #[test]
+fn a_page_that_is_too_large_is_read_again_with_fewer_keys() {
+    with_client(async |_, etcd| {
+        for key in ["a", "b", "c"] {
+            etcd.put_value(key, [0; 600]).await?;
+        }
+        let pages = etcd.with_response_limit(1000).pages(op::get_prefix(""));
+        let sizes: Vec<usize> = pages.map_ok(|page| page.kvs.len()).try_collect().await?;
+        assert_eq!(sizes, [1, 1, 1]);
+        Ok(())
+    });
+}
+
+#[test]
 fn pagination_reads_one_revision_and_reports_its_compaction() {
     with_client(async |_, etcd| {
         for key in ["\0", "a", "a\0", "b", "c"] {

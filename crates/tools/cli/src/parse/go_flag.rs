@@ -8,18 +8,17 @@
 use std::ffi::OsString;
 
 use goflag::FlagArgument;
-pub(crate) use goflag::UNDEFINED;
 
-use super::{Parsed, ValueError, read};
+use super::{ParseError, Parsed, ValueError, read};
 use crate::call::Flags;
 use crate::grammar::{Flag, HELP, Kind};
 
 /// Parses flags up to the first argument. That argument and all words after it are not parsed.
-pub(crate) fn leading(flags: &'static [Flag], args: &[OsString]) -> Result<Parsed, String> {
+pub(crate) fn leading(flags: &'static [Flag], args: &[OsString]) -> Result<Parsed, ParseError> {
     let mut parsed = Parsed::of(flags);
     let mut rest = args;
     while let Some(argument) = FlagArgument::take(&mut rest) {
-        let flag = find(flags, &argument).ok_or_else(|| argument.unknown())?;
+        let flag = find(flags, &argument).ok_or_else(|| unknown(&argument))?;
         store(flag, &argument, &mut rest, &mut parsed.flags)?;
     }
     parsed.arguments = rest.to_vec();
@@ -27,7 +26,7 @@ pub(crate) fn leading(flags: &'static [Flag], args: &[OsString]) -> Result<Parse
 }
 
 /// Parses flags anywhere before `--`.
-pub(crate) fn anywhere(flags: &'static [Flag], args: &[OsString]) -> Result<Parsed, String> {
+pub(crate) fn anywhere(flags: &'static [Flag], args: &[OsString]) -> Result<Parsed, ParseError> {
     let mut parsed = Parsed::of(flags);
     let mut rest = args;
     while let Some(arg) = rest.split_off_first() {
@@ -38,11 +37,17 @@ pub(crate) fn anywhere(flags: &'static [Flag], args: &[OsString]) -> Result<Pars
         }
         match FlagArgument::parse(arg).map(|argument| (find(flags, &argument), argument)) {
             Some((Some(flag), argument)) => store(flag, &argument, &mut rest, &mut parsed.flags)?,
-            Some((None, argument)) if parsed.arguments.is_empty() => return Err(argument.unknown()),
+            Some((None, argument)) if parsed.arguments.is_empty() => {
+                return Err(unknown(&argument));
+            }
             _ => parsed.arguments.push(arg.clone()),
         }
     }
     Ok(parsed)
+}
+
+fn unknown(argument: &FlagArgument<'_>) -> ParseError {
+    ParseError::unknown(&argument.name, argument.unknown())
 }
 
 fn find(flags: &'static [Flag], argument: &FlagArgument<'_>) -> Option<&'static Flag> {
@@ -55,15 +60,16 @@ fn store<'a>(
     argument: &FlagArgument<'a>,
     rest: &mut &'a [OsString],
     flags: &mut Flags,
-) -> Result<(), String> {
+) -> Result<(), ParseError> {
     let is_boolean = matches!(flag.kind, Kind::Switch);
-    let value = argument.take_value(is_boolean, rest)?;
+    let value =
+        argument.take_value(is_boolean, rest).map_err(|text| ParseError::bad_value(flag, text))?;
     let value = read(flag.kind, value).map_err(|error| {
         let reason = match error {
             ValueError::Range => "value out of range",
             ValueError::Syntax => "parse error",
         };
-        argument.invalid(is_boolean, &value.to_string_lossy(), reason)
+        ParseError::bad_value(flag, argument.invalid(is_boolean, &value.to_string_lossy(), reason))
     })?;
     flags.push(flag, value);
     Ok(())
@@ -134,7 +140,7 @@ mod tests {
             ("-r=maybe", r#"invalid boolean value "maybe" for -r: parse error"#),
             ("--timeout 5", r#"invalid value "5" for flag -timeout: parse error"#),
         ] {
-            assert_eq!(anywhere(FLAGS, &args(text)).unwrap_err(), expected, "{text}");
+            assert_eq!(anywhere(FLAGS, &args(text)).unwrap_err().text, expected, "{text}");
         }
     }
 }

@@ -8,7 +8,7 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
-use super::{ValueError, read};
+use super::{Mistake, ParseError, ValueError, read};
 use crate::call::{Call, Flags};
 use crate::grammar::{Command, Flag, HELP, Kind};
 
@@ -18,7 +18,7 @@ pub(crate) fn parse(
     globals: &'static [Flag],
     path: &[&'static Command],
     args: &[OsString],
-) -> Result<Call, String> {
+) -> Result<Call, ParseError> {
     let own = path.last().map_or(&[][..], |command| command.flags);
     let mut call = Call {
         globals: Flags::of(globals),
@@ -81,8 +81,9 @@ fn keep(
     (_, own): Tables,
     flag: &'static Flag,
     value: &OsStr,
-) -> Result<(), String> {
-    let read = read(flag.kind, value).map_err(|error| refusal(flag, value, error))?;
+) -> Result<(), ParseError> {
+    let read = read(flag.kind, value)
+        .map_err(|error| ParseError::bad_value(flag, refusal(flag, value, error)))?;
     let is_own = own.iter().chain([&HELP]).any(|known| known.names == flag.names);
     let flags = if is_own { &mut call.flags } else { &mut call.globals };
     flags.push(flag, read);
@@ -94,22 +95,27 @@ fn take_long<'a>(
     tables: Tables,
     long: &[u8],
     after: &'a [OsString],
-) -> Result<&'a [OsString], String> {
+) -> Result<&'a [OsString], ParseError> {
     let (name, value) = match long.iter().position(|byte| *byte == b'=') {
         Some(end) => (&long[..end], Some(OsStr::from_bytes(&long[end + 1..]))),
         None => (long, None),
     };
     let text = String::from_utf8_lossy(name);
     if name.is_empty() || name[0] == b'-' {
-        return Err(format!("bad flag syntax: --{}", String::from_utf8_lossy(long)));
+        let text = format!("bad flag syntax: --{}", String::from_utf8_lossy(long));
+        return Err(ParseError { mistake: Mistake::BadSyntax, text });
     }
     let flag = (name.len() > 1).then(|| find(tables.1, name).or_else(|| find(tables.0, name)));
-    let flag = flag.flatten().ok_or_else(|| format!("unknown flag: --{text}"))?;
+    let flag = flag
+        .flatten()
+        .ok_or_else(|| ParseError::unknown(&text, format!("unknown flag: --{text}")))?;
     match (value, flag.kind, after.split_first()) {
         (Some(value), _, _) => keep(call, tables, flag, value).map(|()| after),
         (None, Kind::Switch, _) => keep(call, tables, flag, OsStr::new("true")).map(|()| after),
         (None, _, Some((value, after))) => keep(call, tables, flag, value).map(|()| after),
-        (None, _, None) => Err(format!("flag needs an argument: --{text}")),
+        (None, _, None) => {
+            Err(ParseError::bad_value(flag, format!("flag needs an argument: --{text}")))
+        }
     }
 }
 
@@ -119,13 +125,15 @@ fn take_short<'a>(
     tables: Tables,
     letters: &[u8],
     after: &'a [OsString],
-) -> Result<&'a [OsString], String> {
+) -> Result<&'a [OsString], ParseError> {
     let text = String::from_utf8_lossy(letters);
     for (place, letter) in letters.iter().enumerate() {
         let name = std::slice::from_ref(letter);
         let flag = find(tables.1, name).or_else(|| find(tables.0, name));
         let letter = char::from(*letter);
-        let flag = flag.ok_or_else(|| format!("unknown shorthand flag: {letter:?} in -{text}"))?;
+        let flag = flag.ok_or_else(|| {
+            ParseError::unknown(&text, format!("unknown shorthand flag: {letter:?} in -{text}"))
+        })?;
         let behind = &letters[place + 1..];
         let value = behind.strip_prefix(b"=").or((flag.kind != Kind::Switch).then_some(behind));
         match (value, after.split_first()) {
@@ -137,7 +145,8 @@ fn take_short<'a>(
                 return keep(call, tables, flag, value).map(|()| after);
             }
             (Some(_), None) => {
-                return Err(format!("flag needs an argument: {letter:?} in -{text}"));
+                let text = format!("flag needs an argument: {letter:?} in -{text}");
+                return Err(ParseError::bad_value(flag, text));
             }
         }
     }
@@ -250,7 +259,11 @@ mod tests {
                 r#"invalid argument "5" for "--command-timeout" flag: time: missing unit in duration "5""#
             }),
         ] {
-            assert_eq!(parse(GLOBALS, &[&COMMAND], &args(text)).unwrap_err(), expected, "{text}");
+            assert_eq!(
+                parse(GLOBALS, &[&COMMAND], &args(text)).unwrap_err().text,
+                expected,
+                "{text}"
+            );
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use etch_client::Reason;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -23,7 +24,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(16);
 
-pub(super) type Report = Arc<dyn Fn(&str) + Send + Sync>;
+pub(super) type Report = Arc<dyn Fn(&str, Option<Reason>) + Send + Sync>;
 
 /// A store's progress in applying the caller's changes.
 #[derive(Clone, Default)]
@@ -36,11 +37,23 @@ pub(super) struct Progress {
 /// Why a request failed, with a message for the user.
 pub(super) enum Failure {
     /// The request timed out or no member responded; it may have been applied.
-    Outage(String),
+    Outage(Trouble),
     /// The cluster would refuse this request for any key.
-    Refused(String),
+    Refused(Trouble),
     /// The cluster refuses this request, but may accept one for other keys.
-    KeyRefused(String),
+    KeyRefused(Trouble),
+}
+
+/// A message for the user, and the cluster's reason if it has refused a request.
+pub(super) struct Trouble {
+    pub(super) text: String,
+    pub(super) reason: Option<Reason>,
+}
+
+impl From<String> for Trouble {
+    fn from(text: String) -> Self {
+        Self { text, reason: None }
+    }
 }
 
 pub(super) struct Keeper {
@@ -109,7 +122,7 @@ impl Keeper {
     pub(super) async fn rest(&mut self, deadline: Instant) {
         let refusal = self.refused.values().next().cloned();
         if refusal.is_none() && std::mem::take(&mut self.is_trouble_reported) {
-            self.say("the entries are up to date again");
+            self.say("the entries are up to date again", None);
         }
         self.progress.send_replace(Progress { version: self.version, refusal });
         let deadline = self.next_end.map_or(deadline, |end| end.min(deadline));
@@ -131,13 +144,16 @@ impl Keeper {
     /// Records a failure that affects all keys, and backs off before the next attempt.
     pub(super) async fn failed(&mut self, failure: Failure) {
         match failure {
-            Failure::Outage(text) if self.responded_at.elapsed() >= UNREPORTED => {
-                self.trouble(&text);
+            Failure::Outage(Trouble { text, reason })
+                if self.responded_at.elapsed() >= UNREPORTED =>
+            {
+                self.trouble(&text, reason);
             }
             Failure::Outage(_) => {}
-            Failure::Refused(text) | Failure::KeyRefused(text) => {
+            Failure::Refused(Trouble { text, reason })
+            | Failure::KeyRefused(Trouble { text, reason }) => {
                 let text = format!("cannot register: {text}");
-                self.trouble(&text);
+                self.trouble(&text, reason);
                 self.progress.send_replace(Progress { version: self.version, refusal: Some(text) });
             }
         }
@@ -159,30 +175,33 @@ impl Keeper {
         if self.yielded.is_empty() {
             self.say(&format!(
                 "another process has registered {key:?}; not replacing it while that process runs"
-            ));
+            ), None);
         }
         self.yielded.insert(key.to_owned());
     }
 
     /// Records that the cluster refuses the key. It is tried again with the next renewal.
-    pub(super) fn refused(&mut self, key: &str, reason: &str) {
+    pub(super) fn refused(&mut self, key: &str, Trouble { text, reason }: &Trouble) {
         self.plan.done(key);
         if self.plan.wanted().get(key).is_some_and(|want| !want.is_optional) {
-            let text = format!("cannot register {key:?}: {reason}");
-            self.trouble(&text);
+            let text = format!("cannot register {key:?}: {text}");
+            self.trouble(&text, *reason);
             self.refused.insert(key.to_owned(), text);
         }
     }
 
     /// Reports an error, unless one was already reported since the store was last up to date.
-    pub(super) fn trouble(&mut self, text: &str) {
+    pub(super) fn trouble(&mut self, text: &str, reason: Option<Reason>) {
         if !std::mem::replace(&mut self.is_trouble_reported, true) {
-            self.say(&format!("{text}; trying again"));
+            self.say(&format!("{text}; trying again"), reason);
         }
     }
 
-    fn say(&self, text: &str) {
+    fn say(&self, text: &str, reason: Option<Reason>) {
         let store = if self.store == Store::V2 { "v2: " } else { "" };
-        (self.report)(&format!("{store}{}", text.trim_end().replace(char::is_control, " ")));
+        (self.report)(
+            &format!("{store}{}", text.trim_end().replace(char::is_control, " ")),
+            reason,
+        );
     }
 }

@@ -54,7 +54,7 @@ pub(super) async fn keep(mut keeper: Keeper, client: etch_client::Client) {
             // Most registrars have no v2 entry, and need no second client.
             let outcome = match v2.get_or_insert_with(|| client.v2_as_user()) {
                 Ok(v2) => carry_out(&mut keeper, v2, &mut written, &batch).await,
-                Err(error) => Err(Failure::Refused(error.to_string())),
+                Err(error) => Err(Failure::Refused(error.to_string().into())),
             };
             match outcome {
                 Ok(()) => keeper.responded(),
@@ -106,7 +106,7 @@ async fn carry_out(
                 // The other keys would get the same response.
                 for key in keeper.plan.batch(usize::MAX) {
                     written.remove(&key);
-                    keeper.refused(&key, NOT_SERVED);
+                    keeper.refused(&key, &NOT_SERVED.to_owned().into());
                 }
             }
             Err(error) => match failure(&error) {
@@ -210,10 +210,10 @@ impl Visit<'_> {
 
 fn failure(error: &Error) -> Failure {
     match error {
-        Error::Key(_) | Error::Refused(_) => Failure::KeyRefused(error.to_string()),
+        Error::Key(_) | Error::Refused(_) => Failure::KeyRefused(error.to_string().into()),
         Error::Unavailable(_) | Error::Failed(_) | Error::DeadlineExceeded => {
-            Failure::Outage(format!("the cluster is not responding: {error}"))
+            Failure::Outage(format!("the cluster is not responding: {error}").into())
         }
-        _ => Failure::Refused(error.to_string()),
+        _ => Failure::Refused(error.to_string().into()),
     }
 }

@@ -17,12 +17,12 @@ use etch_client::etcdserverpb::{
 };
 use etch_client::mvccpb::KeyValue;
 use etch_client::response_op::Response;
-use etch_client::{Client, Error};
+use etch_client::{Client, Error, Reason};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::keeper::{Failure, Keeper};
+use super::keeper::{Failure, Keeper, Trouble};
 use super::plan::{Action, Holder, Plan};
 use crate::outage::{cause, describe, is_outage};
 
@@ -35,8 +35,6 @@ const RESYNC_PERIOD: Duration = Duration::from_secs(60);
 /// Timeout for one attempt to revoke the lease, and the backoff before the next.
 const REVOKE_TIME: Duration = Duration::from_secs(2);
 const REVOKE_BACKOFF: Duration = Duration::from_millis(100);
-
-const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 
 /// State that outlives the task when it is aborted.
 #[derive(Default)]
@@ -90,7 +88,7 @@ pub(super) async fn keep(mut keeper: Keeper, client: Client, holdings: Arc<Holdi
             () = lease.keep_entries() => {}
         }
         holdings.lease.store(0, Ordering::Relaxed);
-        keeper.trouble("the lease has expired, and the entries with it");
+        keeper.trouble("the lease has expired, and the entries with it", None);
     }
 }
 
@@ -103,7 +101,7 @@ pub(super) async fn revoke(client: &Client, id: i64) -> bool {
     loop {
         match client.lease_revoke(LeaseRevokeRequest { id }).await {
             Ok(_) => return true,
-            Err(error) if error.is_text(LEASE_NOT_FOUND) => return true,
+            Err(error) if error.is(Reason::LeaseNotFound) => return true,
             Err(error) if is_outage(&error) => tokio::time::sleep(REVOKE_BACKOFF).await,
             Err(_) => return false,
         }
@@ -171,7 +169,7 @@ impl Lease<'_> {
                 self.keeper.rest(audit_at).await;
                 continue;
             };
-            match outcome.map_err(|error| (error.is_text(LEASE_NOT_FOUND), failure(&error))) {
+            match outcome.map_err(|error| (error.is(Reason::LeaseNotFound), failure(&error))) {
                 Ok(()) => self.keeper.responded(),
                 Err((true, _)) => return,
                 Err((_, Failure::KeyRefused(reason))) => match batch.as_slice() {
@@ -201,7 +199,7 @@ impl Lease<'_> {
         let request = LeaseTimeToLiveRequest { id: self.id, keys: true };
         let lease = self.client().lease_time_to_live(request).await?;
         if lease.ttl < 0 && lease.granted_ttl == 0 {
-            return Err(tonic::Status::not_found(LEASE_NOT_FOUND).into());
+            return Err(tonic::Status::not_found("etcdserver: requested lease not found").into());
         }
         let revision = lease.header.map_or(0, |header| header.revision);
         // The cluster has been restored, or this member lags behind the previous one.
@@ -291,13 +289,13 @@ fn is_unchanged(key: &str, mod_revision: i64) -> Compare {
 }
 
 fn failure(error: &Error) -> Failure {
-    let text = cause(error);
+    let trouble = |text| Trouble { text, reason: crate::outage::reason(error) };
     let is_about_keys = error.is_too_large()
         || error.code() == Some(Code::PermissionDenied)
-        || error.is_text("etcdserver: key is not provided");
+        || error.is(Reason::EmptyKey);
     match (is_about_keys, is_outage(error)) {
-        (true, _) => Failure::KeyRefused(text),
-        (false, true) => Failure::Outage(describe(error)),
-        (false, false) => Failure::Refused(text),
+        (true, _) => Failure::KeyRefused(trouble(cause(error))),
+        (false, true) => Failure::Outage(trouble(describe(error))),
+        (false, false) => Failure::Refused(trouble(cause(error))),
     }
 }

@@ -1,6 +1,7 @@
 //! The method `Leases`. etcd cannot page the lease IDs, nor the keys of one lease.
 
 use bytes::Bytes;
+use etch_client::Reason;
 use etch_client::etcdserverpb::LeaseTimeToLiveRequest;
 use futures_util::future::try_join_all;
 use proto::etch as pb;
@@ -33,7 +34,7 @@ async fn entry(store: &Store, id: i64) -> Result<Option<pb::LeaseEntry>> {
     let client = store.client.with_response_limit(RESPONSE_MAX_BYTES);
     let mut lease = match client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: true }).await
     {
-        Err(error) if error.is_text("etcdserver: permission denied") => return Ok(None),
+        Err(error) if error.is(Reason::PermissionDenied) => return Ok(None),
         lease => lease?,
     };
     let is_readable = |key: &Bytes| store.rights.readable.iter().any(|span| span.contains(key));

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use etch_client::authpb::Permission;
 use etch_client::authpb::permission::Type;
 use etch_client::etcdserverpb::{AuthRoleGetRequest, AuthUserGetRequest, RangeRequest};
-use etch_client::{Client, Code, Error, Status};
+use etch_client::{Client, Code, Error, Reason, Status};
 use proto::etch as pb;
 use tokio::sync::Mutex;
 
@@ -135,14 +135,17 @@ pub(super) async fn permitted(
 
 /// Whether the member has rejected a request because of who sent it.
 pub(crate) fn is_unauthorized(error: &Error) -> bool {
-    const TEXTS: [&str; 5] = [
-        "permission denied",
-        "user name is empty",
-        "user name not found",
-        "authentication failed",
-        "invalid auth token",
-    ];
-    matches!(error, Error::Refused(status) if TEXTS.iter().any(|it| status.message().contains(it)))
+    matches!(
+        error.reason(),
+        Some(
+            Reason::PermissionDenied
+                | Reason::NoLogin
+                | Reason::UserNotFound
+                | Reason::WrongPassword
+                | Reason::UserWithoutPassword
+                | Reason::InvalidToken
+        )
+    )
 }
 
 async fn is_auth_on(client: &Client) -> Result<bool> {
@@ -154,7 +157,7 @@ async fn is_auth_on(client: &Client) -> Result<bool> {
         status => status.map(|it| it.enabled),
     };
     match outcome {
-        Err(error) if error.is_text("etcdserver: authentication is not enabled") => Ok(false),
+        Err(error) if error.is(Reason::AuthDisabled) => Ok(false),
         Err(error) if is_unauthorized(&error) => Ok(true),
         outcome => outcome,
     }

@@ -6,6 +6,7 @@ use browse::Span;
 use bytes::Bytes;
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::mvccpb::KeyValue;
+use futures_util::TryStreamExt as _;
 use prost::Message as _;
 
 use super::{Store, number};
@@ -15,7 +16,7 @@ use crate::Result;
 const BATCH_KEYS_FIRST: usize = 16;
 const BATCH_KEYS_MAX: usize = 1000;
 const BATCH_TARGET_BYTES: usize = 1 << 20;
-/// A larger response is dropped, and requested again with fewer keys.
+/// A larger response is dropped.
 pub(super) const RESPONSE_MAX_BYTES: usize = 32 << 20;
 /// If a range contains more keys than this, the scan narrows the next one.
 const WINDOW_KEYS: i64 = 4000;
@@ -56,16 +57,10 @@ impl<'a> Scan<'a> {
         let Some(span) = self.rest.front() else { return Ok(Vec::new()) };
         let window = Span::below(span.from.get(..self.window_bytes).unwrap_or(&span.from));
         let span = span.overlap(&window).unwrap_or_else(|| span.clone());
-        let client = self.store.client.with_response_limit(RESPONSE_MAX_BYTES);
-        let response = loop {
-            let request = RangeRequest { limit: number(self.limit), ..range_of(&span) };
-            match client.range(request).await {
-                Err(error) if error.is_too_large() && self.limit > 1 => {
-                    self.limit = self.limit.div_ceil(16)
-                }
-                response => break response?,
-            }
-        };
+
+        // The caller may skip the keys after this batch, so only the first page is read.
+        let request = RangeRequest { limit: number(self.limit), ..range_of(&span) };
+        let response = self.store.client.pages(request).try_next().await?.unwrap_or_default();
         let Some(last) = response.kvs.last().filter(|_| response.more) else {
             if response.kvs.len() < BATCH_KEYS_FIRST {
                 self.window_bytes = 0;
@@ -75,7 +70,7 @@ impl<'a> Scan<'a> {
         };
         self.advance(Some([&last.key[..], &[0]].concat()));
         let fitting = BATCH_TARGET_BYTES * response.kvs.len() / response.encoded_len();
-        self.limit = fitting.min(4 * self.limit).clamp(1, BATCH_KEYS_MAX);
+        self.limit = fitting.min(4 * response.kvs.len()).clamp(1, BATCH_KEYS_MAX);
         if response.count > WINDOW_KEYS {
             let shared = last.key.iter().zip(&self.previous_key).take_while(|(a, b)| a == b);
             self.window_bytes = self.window_bytes.max(shared.count());

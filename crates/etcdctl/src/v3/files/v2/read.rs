@@ -5,21 +5,27 @@ use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cli::{ElapsedTime, Stop, TlsFlags, connection_hint, escape};
+use cli::{ElapsedTime, Stop, TlsFlags, connection_hint, escape, hint, note};
 use datadir::Saved;
+use etch_client::Reason;
 use etch_client::v2::{Error, Get, Keys, Node, within};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{ancestors, is_directory};
+use crate::v3::advice;
 use crate::v3::files::compare::{Comparison, Extras, Report};
 use crate::v3::files::source::Wanted;
 use crate::v3::files::store::Stored;
-use crate::v3::session::{FAILED, Session};
+use crate::v3::session::{self, FAILED, Session};
 
 /// v2's error codes for a missing key, for a key under one that is not a directory, and for a user
 /// without permission.
 const NOT_FOUND: u16 = 100;
 const NOT_A_DIRECTORY: u16 = 104;
 const UNAUTHORIZED: u16 = 110;
+
+/// Concurrent reads of hidden nodes share their round trips to the quorum.
+const CONCURRENT_READS: usize = 32;
 
 /// The v2 keys of the cluster.
 pub(in crate::v3::files) struct Tree {
@@ -66,8 +72,10 @@ impl Tree {
             Some(directory) => directory.nodes.unwrap_or_default(),
             None => return Ok(Vec::new()),
         };
-        for key in hidden {
-            pending.extend(self.get(key, true).await.map_err(failed)?);
+        let mut reads =
+            stream::iter(hidden).map(|key| self.get(key, true)).buffered(CONCURRENT_READS);
+        while let Some(node) = reads.try_next().await.map_err(failed)? {
+            pending.extend(node);
         }
 
         let mut nodes = Vec::new();
@@ -94,6 +102,24 @@ impl Tree {
     ) -> Result<T, Error> {
         within(self.timeout, request).await
     }
+}
+
+/// Returns the nodes under a directory in the cluster, sorted and with the hidden ones. If those
+/// cannot be listed, says so.
+pub(in crate::v3::files) async fn read_whole(
+    session: &Session,
+    prefix: &[u8],
+) -> Result<Vec<Stored>, Stop> {
+    let directory = String::from_utf8_lossy(prefix);
+    let names = session.client.v2_hidden_names(&directory).await.map_err(session::failed)?;
+    let hidden: Vec<&[u8]> = names.iter().flatten().map(String::as_bytes).collect();
+    let nodes = Tree::new(session)?.read(prefix, &hidden).await?;
+
+    if names.is_none() {
+        note("names that begin with _ are missing, if there are any");
+        hint("only members that run etch list them, over gRPC, and with auth only for root");
+    }
+    Ok(nodes)
 }
 
 /// Returns the nodes under a directory in a snapshot, sorted and with the hidden ones.
@@ -168,6 +194,7 @@ pub(super) fn failed(error: Error) -> Stop {
         _ if error.is_code(UNAUTHORIZED) => {
             Some("log in with --user as a v2 user whose roles allow this".to_owned())
         }
+        _ if error.reason() == Some(Reason::TooLargeForProxy) => proxy_hint(&error),
         Error::InvalidJson | Error::Status(_) => {
             Some("the endpoint does not serve the v2 API; see --enable-v2".to_owned())
         }
@@ -176,5 +203,10 @@ pub(super) fn failed(error: Error) -> Stop {
         }
         _ => connection_hint(&error.to_string(), TlsFlags::V3),
     };
-    Stop::error(FAILED, error.to_string().trim_end()).with_hints(remedy)
+    Stop::error(FAILED, error.to_string().trim_end()).with_hints(remedy).caused_by(error)
+}
+
+/// Returns the remedy if a proxy has refused a request for its size.
+pub(super) fn proxy_hint(error: &Error) -> Option<String> {
+    error.reason().filter(|it| *it == Reason::TooLargeForProxy).and_then(advice::of_reason)
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cli::{ProgressBar, Stop, escape, hint, note};
+use etch_client::Reason;
 use etch_client::v2::{Delete, Error, PrevExist, Put};
 use futures_util::{StreamExt as _, stream};
 
-use super::read::{Tree, failed, stored};
+use super::read::{Tree, failed, proxy_hint, stored};
 use super::{ancestors, find, is_directory, namesake, undo};
 use crate::v3::files::apply::{Job, Leftovers, Plan, with_rerun_hint};
 use crate::v3::files::count_keys;
@@ -124,9 +125,10 @@ impl Writer<'_> {
         plan.puts = keys;
         if let Some(largest) = plan.take_largest_put() {
             match self.step(&largest).await {
-                Err(stop) if stop.text().contains("too large") => {
+                Err(stop) if stop.causes().any(is_too_large) => {
                     let text = "is larger than the cluster accepts";
-                    return Err(job.wanted.invalid_key(&largest.key, text));
+                    let remedy = stop.causes().find_map(proxy_hint);
+                    return Err(job.wanted.invalid_key(&largest.key, text).with_hints(remedy));
                 }
                 outcome => outcome?,
             }
@@ -261,6 +263,10 @@ fn is_done(step: &Step, now: Option<&Stored>) -> bool {
         (None, None) => true,
         _ => false,
     }
+}
+
+fn is_too_large(error: &Error) -> bool {
+    matches!(error.reason(), Some(Reason::TooLargeForMember | Reason::TooLargeForProxy))
 }
 
 /// Whether the request may succeed when the cluster has a leader again.

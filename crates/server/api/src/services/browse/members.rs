@@ -146,6 +146,7 @@ fn archive(progress: ArchiveProgress) -> pb::ArchiveProgress {
         error: progress.error,
         unix_ms: number(progress.unix_ms),
         lag_max_ms: number(progress.lag_max_ms),
+        is_ambiguous: progress.is_ambiguous,
     }
 }
 
