@@ -1,17 +1,20 @@
 //! `wait`: blocks until a key exists, has a value, or is gone.
 //!
 //! Invariants: it exits with [`UNMET`] only after the cluster has confirmed that the condition does
-//!             not hold, and the watch has caught up with that read. So no script takes an outage
-//!             for that.
+//!             not hold, and the watch, or reads of the history, have covered all changes before
+//!             that. So no script takes an outage for that.
+
+mod replay;
 
 use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, escape};
 use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use etch_client::mvccpb::KeyValue;
 use etch_client::mvccpb::event::EventType;
 use etch_client::{Client, Event, WatchResponse, op};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::range::PREFIX;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, UNMET, failed};
@@ -43,6 +46,8 @@ const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval of progress requests, and the age of a stream before the first one. Old releases of
 /// Go's etcd respond at once, but send a new watch its earlier events only after 100 ms.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
+/// How long the timeout waits for the watch alone, before it also reads the history.
+const REPLAY_DELAY: Duration = Duration::from_secs(1);
 
 enum Condition {
     Exists,
@@ -98,16 +103,31 @@ async fn time_out(session: &Session, goal: &Goal, progress: &Progress) -> Result
     // that, and to get the missed changes from another member.
     let mut unmet_through = progress.unmet_through.subscribe();
     let caught_up = unmet_through.wait_for(|known| known.is_none_or(|known| known >= revision));
+    progress.is_awaited.send_replace(true);
+
+    // Go's gRPC proxy reports no progress, so a watch behind it never seems to catch up.
+    let replayed = async {
+        sleep(REPLAY_DELAY).await;
+        let known = progress.unmet_through.borrow().unwrap_or(revision);
+        match replay::was_met(goal, &session.client, known, revision).await {
+            Ok(was_met) => was_met,
+            // The watch may still succeed.
+            Err(_) => std::future::pending().await,
+        }
+    };
+
     let limits = ["keepalive-time", "keepalive-timeout", "command-timeout"];
     let limit = limits.iter().filter_map(|name| call.globals.time(name)).sum();
-    progress.is_awaited.send_replace(true);
-    if timeout(limit, caught_up).await.is_err() {
-        let text = "timed out: the watch is behind, so the condition may have held for a moment";
-        let hint =
-            "the member is stuck, or the endpoint is Go's gRPC proxy, which reports no progress";
-        return Err(Stop::error(FAILED, text).with_hint(hint));
-    }
-    Err(Stop::error(UNMET, goal.describe_unmet(call)))
+    let was_met = tokio::select! {
+        _ = caught_up => false,
+        was_met = replayed => was_met,
+        () = sleep(limit) => {
+            let text = "timed out: the watch is behind, so the condition may have held for a moment";
+            let hint = "check the members with `etcdctl doctor`, or raise --command-timeout";
+            return Err(Stop::error(FAILED, text).with_hint(hint));
+        }
+    };
+    if was_met { Ok(()) } else { Err(Stop::error(UNMET, goal.describe_unmet(call))) }
 }
 
 impl Goal {
@@ -147,14 +167,17 @@ impl Goal {
         let request = RangeRequest { revision, ..self.range.clone() };
         let response = client.range(request).await.map_err(failed)?;
 
-        let first = response.kvs.first();
-        let is_met = match &self.condition {
+        let revision = response.header.unwrap_or_default().revision;
+        Ok(if self.holds_for(response.kvs.first()) { State::Met } else { State::UnmetAt(revision) })
+    }
+
+    /// Whether the condition holds, given the first key of the range.
+    fn holds_for(&self, first: Option<&KeyValue>) -> bool {
+        match &self.condition {
             Condition::Exists => first.is_some(),
             Condition::HasValue(value) => first.is_some_and(|pair| pair.value == *value),
             Condition::Absent => first.is_none(),
-        };
-        let revision = response.header.unwrap_or_default().revision;
-        Ok(if is_met { State::Met } else { State::UnmetAt(revision) })
+        }
     }
 
     /// Follows the changes after a revision. Returns `true` when the condition is met, and `false`
@@ -213,7 +236,10 @@ impl Goal {
         }
         if response.canceled {
             let text = format!("watch was canceled ({})", response.cancel_reason);
-            return Err(Stop::error(FAILED, text));
+            return Err(response
+                .error()
+                .into_iter()
+                .fold(Stop::error(FAILED, text), Stop::caused_by));
         }
 
         // All deletes of one revision leave the same keys behind.

@@ -1,7 +1,7 @@
 //! Chooses the endpoints of a command that has the flag `--cluster`.
 
-use cli::Stop;
-use etch_client::etcdserverpb::Member;
+use cli::{Stop, hint, note};
+use etch_client::etcdserverpb::{Member, MemberListRequest};
 use etch_client::{Client, Error, Failure};
 use futures_util::future::join_all;
 
@@ -17,14 +17,37 @@ pub(crate) async fn targets(session: &Session) -> Result<Vec<Target>, Stop> {
         return Ok(client.endpoints().iter().map(|endpoint| target(client, endpoint)).collect());
     }
 
-    // A gRPC proxy lists itself, and a command that asked only it would pass for all members.
-    let members = &client.cluster_members(true).await.map_err(|error| {
-        let text = "failed to fetch endpoints from etcd cluster member list";
-        Stop::error(FAILED, format!("{text}: {error}"))
-    })?;
+    let listed = client.member_list(MemberListRequest { linearizable: true }).await;
+    let mut members = listed
+        .map_err(|error| {
+            let text = "failed to fetch endpoints from etcd cluster member list";
+            Stop::error(FAILED, format!("{text}: {error}")).caused_by(error)
+        })?
+        .members;
 
-    let targets = join_all(members.iter().map(|member| targets_of(client, member, members))).await;
+    // A gRPC proxy lists itself, with the ID 0, in place of the members.
+    if members.iter().all(|member| member.id == 0) {
+        let Some(behind) = members_behind_proxy(client).await else {
+            note(
+                "warning: the members behind this gRPC proxy are unknown or out of reach, so only the proxy is asked",
+            );
+            hint("to cover every member, give a member's client URL in --endpoints");
+            let urls = members.iter().flat_map(|proxy| &proxy.client_urls);
+            return Ok(urls.map(|url| target(client, url)).collect());
+        };
+        members = behind;
+    }
+
+    let targets = join_all(members.iter().map(|member| targets_of(client, member, &members))).await;
     Ok(targets.into_iter().flatten().collect())
+}
+
+/// Returns the members if the proxy tells them, and if this machine can reach any of them.
+async fn members_behind_proxy(client: &Client) -> Option<Vec<Member>> {
+    let members = client.cluster_members(true).await.ok()?;
+    let urls = members.iter().flat_map(|member| member.client_urls.clone()).collect();
+    client.with_members(urls).ok()?.check_connection().await.ok()?;
+    Some(members)
 }
 
 async fn targets_of(client: &Client, member: &Member, members: &[Member]) -> Vec<Target> {
@@ -39,7 +62,7 @@ async fn targets_of(client: &Client, member: &Member, members: &[Member]) -> Vec
         Ok(reached) => vec![(reached.endpoints().concat(), Ok(reached))],
         Err(error) => {
             let text = format!("cannot reach member {:x} ({:?}): {error}", member.id, member.name);
-            vec![(first_url.clone(), Err(Error::Unsent(Failure::Dial(text))))]
+            vec![(first_url.clone(), Err(Error::Unsent(Failure::WrongMember(text))))]
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `etcd gateway` and `etcd grpc-proxy` in front of real members.
 
+#[cfg(feature = "real")]
+mod commands;
 mod grpc_proxy;
 mod settings;
 #[cfg(feature = "real")]

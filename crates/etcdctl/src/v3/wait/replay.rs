@@ -1,0 +1,70 @@
+//! Finds out with reads whether a condition has held in the past. Unlike the silence of a watch,
+//! their responses prove that nothing was missed.
+
+use etch_client::etcdserverpb::request_op::Request;
+use etch_client::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
+use etch_client::{Client, Error, Status, response_op};
+
+use super::{Condition, Goal};
+
+/// etcd's default for `--max-txn-ops`.
+const READS_MAX: usize = 128;
+/// A larger response is dropped, and requested again with fewer reads.
+const RESPONSE_MAX_BYTES: usize = 16 << 20;
+
+/// Whether the condition held at a revision after `after`, up to `newest`. As for the watch, changes
+/// that have been compacted do not count.
+pub(super) async fn was_met(
+    goal: &Goal,
+    client: &Client,
+    after: i64,
+    mut newest: i64,
+) -> Result<bool, Error> {
+    let (mut reads, mut reads_max) = (1, READS_MAX);
+    while newest > after {
+        let revisions: Vec<i64> = (after + 1..=newest).rev().take(reads).collect();
+        let bytes_max = if reads > 1 { RESPONSE_MAX_BYTES } else { usize::MAX };
+        let outcome = client.with_response_limit(bytes_max).txn(reads_at(goal, &revisions)).await;
+
+        let responses = match outcome {
+            Ok(response) => response.responses,
+            Err(error) if reads > 1 && (error.is_too_large() || error.is_compacted()) => {
+                reads /= 2;
+                reads_max = reads;
+                continue;
+            }
+            Err(error) if error.is_compacted() => break,
+            Err(error) => return Err(error),
+        };
+
+        let mut responses = responses.into_iter().map(|it| it.response);
+        for revision in revisions {
+            let Some(Some(response_op::Response::Range(range))) = responses.next() else {
+                return Err(Status::internal("the response to a read is missing").into());
+            };
+            let first = range.kvs.first();
+            if goal.holds_for(first) {
+                return Ok(true);
+            }
+
+            // A key tells since when it has been as it is. A missing key leaves no such trace, so
+            // each revision has to be read.
+            let unmet_since = match (first, &goal.condition) {
+                (Some(pair), Condition::Absent) => pair.create_revision,
+                (Some(pair), _) => pair.mod_revision,
+                (None, _) => revision,
+            };
+            newest = newest.min(unmet_since - 1);
+            reads = if first.is_some() { 1 } else { reads_max };
+        }
+    }
+    Ok(false)
+}
+
+fn reads_at(goal: &Goal, revisions: &[i64]) -> TxnRequest {
+    let read = |revision: &i64| {
+        let range = RangeRequest { revision: *revision, ..goal.range.clone() };
+        RequestOp { request: Some(Request::RequestRange(range)) }
+    };
+    TxnRequest { success: revisions.iter().map(read).collect(), ..TxnRequest::default() }
+}
