@@ -133,6 +133,10 @@ impl LocalMember {
 }
 
 impl Target for LocalMember {
+    async fn is_auth_on(&self) -> Result<bool, TargetError> {
+        Ok(self.handle().auth_revision().is_some())
+    }
+
     async fn look(&self, keys: &[Bytes]) -> Result<Vec<Option<Present>>, TargetError> {
         self.handle()
             .with_machine(|machine| {
@@ -150,7 +154,7 @@ impl Target for LocalMember {
             InternalRaftRequest { lease_grant: Some(grant), ..InternalRaftRequest::default() };
         match self.propose(request).await {
             Ok(_) | Err(EtcdError::LeaseExist) => Ok(()),
-            Err(error) => Err(TargetError(error.to_string())),
+            Err(error) => Err(TargetError::new(error)),
         }
     }
 
@@ -158,8 +162,8 @@ impl Target for LocalMember {
         let request = InternalRaftRequest { txn: Some(request), ..InternalRaftRequest::default() };
         match self.propose(request).await {
             Ok(Response::Txn(reply)) => Ok(reply.succeeded),
-            Ok(_) => Err(TargetError("expected a transaction response".to_owned())),
-            Err(error) => Err(TargetError(error.to_string())),
+            Ok(_) => Err(TargetError::new("expected a transaction response")),
+            Err(error) => Err(TargetError::new(error)),
         }
     }
 }

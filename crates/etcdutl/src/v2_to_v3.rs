@@ -25,8 +25,9 @@ pub(crate) use transfer::{Present, Target, TargetError};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context as _, Result};
-use cli::{Call, Command, Stop, TlsFlags, connection_hint, print};
+use anyhow::{Context as _, Result, bail};
+use cli::{Call, Command, Stop, TlsFlags, connection_hint, hint, note, print};
+use etch_client::Reason;
 
 use self::arguments::{Arguments, FLAGS};
 use self::cluster::Cluster;
@@ -55,11 +56,17 @@ fn run(call: &Call) -> Result<(), Stop> {
         let text = format!("{error:#}");
         let hint =
             arguments.data_dir.is_none().then(|| connection_hint(&text, TlsFlags::V3)).flatten();
-        let login = text.contains("etcdserver: user name is empty").then(|| {
-            "v3 auth is on: add --target-user NAME:PASSWORD; --user only reads the v2 keys"
-                .to_owned()
-        });
-        Stop::error(1, text.trim_end()).with_hints(hint).with_hints(login)
+        let refusal = error.chain().find_map(|cause| cause.downcast_ref::<TargetError>()?.reason);
+        let remedy = match refusal {
+            Some(Reason::NoLogin) => Some(
+                "v3 auth is on: add --target-user NAME:PASSWORD; --user only reads the v2 keys",
+            ),
+            Some(Reason::TooLargeForProxy) => {
+                Some("raise the proxy's limit for requests, such as nginx's client_max_body_size")
+            }
+            _ => None,
+        };
+        Stop::error(1, text.trim_end()).with_hints(hint).with_hints(remedy.map(str::to_owned))
     })
 }
 
@@ -67,14 +74,21 @@ fn run(call: &Call) -> Result<(), Stop> {
 async fn transfer(arguments: &Arguments, text: &mut String) -> Result<()> {
     let source = source::read(arguments).await?;
     let plan = Plan::new(&source.nodes, &arguments.rules(), now_unix_ns());
-    let mut report = Report::new(&source.name, source.index, &plan);
+    let mut report = Report::new(&source, &plan);
+    if !source.is_whole && !arguments.rules().skip_hidden {
+        note("keys whose names begin with _ are not copied, unless --hidden names them");
+        hint(
+            "only members that run etch list them, and with auth only for root; --data-dir has them all",
+        );
+    }
+
     let done = match (arguments.target(), &arguments.data_dir) {
         (None, Some(dir)) => move_into(dir, &source, &plan, arguments, &mut report).await,
         (endpoints, _) => {
             let endpoints = endpoints.unwrap_or_else(|| arguments.source_endpoints());
             let user = arguments.target_user.as_deref();
             let target = Cluster::new(endpoints, arguments.tls.clone(), user)?;
-            move_to(&target, &plan, arguments, &mut report).await
+            move_to(&target, &source, &plan, arguments, &mut report).await
         }
     };
     *text = report.text();
@@ -98,18 +112,25 @@ async fn move_into(
         return Ok(());
     }
     let member = LocalMember::start(dir, arguments.wal_dir.as_deref(), state).await?;
-    let done = move_to(&member, plan, arguments, report).await;
+    let done = move_to(&member, source, plan, arguments, report).await;
     member.stop().await;
     done
 }
 
 async fn move_to(
     target: &impl Target,
+    source: &Source,
     plan: &Plan,
     arguments: &Arguments,
     report: &mut Report,
 ) -> Result<()> {
     let found: Survey = survey(target, plan).await?;
+    if source.is_protected && !target.is_auth_on().await.context("ask whether v3 auth is on")? {
+        bail!(
+            "auth protects the v2 keys, but anybody could read and change their copies: run \
+             `ETCDCTL_API=3 etcdctl auth enable` on the target first, and add --target-user"
+        );
+    }
     report.compared(&found);
     if !arguments.overwrite {
         found.require_nothing_replaced()?;

@@ -29,7 +29,11 @@ pub(crate) const COMMAND: Command = Command::new(
     "import the keys from an etcd 0.4 snapshot",
     &[
         Flag::new(&["snap"], Kind::Path, "the snapshot"),
-        Flag::new(&["hidden"], Kind::Texts, "also import this hidden key; may be repeated"),
+        Flag::new(
+            &["hidden"],
+            Kind::Texts,
+            "also import this key of 0.4's own directory /_etcd; may be repeated",
+        ),
         Flag::number(&["c"], "number of concurrent requests").or("10"),
     ],
     |call| session::run(call, run),
@@ -50,8 +54,7 @@ async fn run(call: &Call) -> Result<(), Stop> {
         tasks.spawn(copy(keys.clone(), Arc::clone(&entries)));
     }
     while let Some(outcome) = tasks.join_next().await {
-        let outcome = outcome.unwrap_or_else(|error| Err(error.to_string()));
-        outcome.map_err(|error| Stop::plain(format_args!("failed to copy key: {error}")))?;
+        outcome.map_err(Stop::plain)??;
     }
     print(&format!("finished importing {count} keys\n"))
 }
@@ -74,7 +77,7 @@ fn read(call: &Call) -> Result<Vec<Entry>, Stop> {
 }
 
 /// Writes one entry after the other until none is left.
-async fn copy(keys: Keys, entries: Arc<Mutex<std::vec::IntoIter<Entry>>>) -> Result<(), String> {
+async fn copy(keys: Keys, entries: Arc<Mutex<std::vec::IntoIter<Entry>>>) -> Result<(), Stop> {
     loop {
         let next = entries.lock().next();
         let Some(Entry { key, value, ttl }) = next else { return Ok(()) };
@@ -87,6 +90,8 @@ async fn copy(keys: Keys, entries: Arc<Mutex<std::vec::IntoIter<Entry>>>) -> Res
             Some(ttl) => ttl,
         };
         let how = Put { value: value.into_bytes(), ttl, ..Put::default() };
-        keys.put(&key, how).await.map_err(|error| format!("{key}: {error}"))?;
+        keys.put(&key, how).await.map_err(|error| {
+            Stop::plain(format_args!("failed to copy key: {key}: {error}")).caused_by(error)
+        })?;
     }
 }

@@ -41,11 +41,11 @@ pub(super) const FLAGS: &[Flag] = &[
         "report empty directories, or keep them as keys that end in a slash",
     )
     .or("report"),
-    Flag::new(&["skip-hidden"], Kind::Switch, "skip hidden keys (_name) in a data directory"),
+    Flag::new(&["skip-hidden"], Kind::Switch, "skip hidden keys (_name)"),
     Flag::new(
         &["hidden"],
         Kind::Texts,
-        "also copy this hidden key or directory from a running cluster, which does not list them; may be repeated",
+        "also copy this hidden key or directory from a cluster that cannot list them, such as Go's; may be repeated",
     ),
     Flag::new(
         &["leases"],
@@ -75,8 +75,7 @@ pub(super) const FLAGS: &[Flag] = &[
 const CONFLICTS: &[(&str, &str)] =
     &[("endpoints", "data-dir"), ("hidden", "data-dir"), ("user", "data-dir")];
 /// Pairs of flags of which the first one requires the second one.
-const NEEDS: &[(&str, &str)] =
-    &[("wal-dir", "data-dir"), ("skip-hidden", "data-dir"), ("cert", "key"), ("key", "cert")];
+const NEEDS: &[(&str, &str)] = &[("wal-dir", "data-dir"), ("cert", "key"), ("key", "cert")];
 
 /// The values of all flags of `v2-to-v3`.
 pub(super) struct Arguments {
@@ -159,7 +158,7 @@ impl Arguments {
     pub(super) fn rules(&self) -> Rules {
         Rules {
             // Only reading from a data directory needs this filter. From a cluster, only the wanted
-            // keys are requested, and the user names each hidden key.
+            // keys are requested.
             below: self.data_dir.as_ref().map(|_| self.root()).unwrap_or_default(),
             prefix: self.prefix.clone(),
             skip_hidden: self.skip_hidden,
@@ -215,7 +214,6 @@ mod tests {
             ("--data-dir=d --hidden=/h", "--hidden cannot be used with --data-dir"),
             ("--data-dir=d --user=u:p", "--user cannot be used with --data-dir"),
             ("--wal-dir=w", "--wal-dir needs --data-dir"),
-            ("--skip-hidden", "--skip-hidden needs --data-dir"),
             ("--cert=c", "--cert needs --key"),
             ("--leases=none", "--leases must be one of shared, per-key, not \"none\""),
             ("more", "unexpected argument \"more\""),

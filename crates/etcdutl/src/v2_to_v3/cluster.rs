@@ -10,9 +10,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use etch_client::etcdserverpb::{
-    LeaseGrantRequest, RangeRequest, RequestOp, TxnRequest, request_op,
+    AuthStatusRequest, AuthUserListRequest, LeaseGrantRequest, RangeRequest, RequestOp, TxnRequest,
+    request_op,
 };
-use etch_client::{Client, Config, Error, User, response_op};
+use etch_client::{Client, Code, Config, Error, Reason, User, response_op};
 use tls::ClientSettings;
 
 use super::transfer::{Present, Target, TargetError};
@@ -23,8 +24,6 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How many times a request is sent while its outcome is unknown.
 const ATTEMPTS: usize = 8;
 const PAUSE: Duration = Duration::from_millis(500);
-/// The error of a server that already has a lease with this ID.
-const LEASE_EXISTS: &str = "etcdserver: lease already exists";
 
 /// gRPC status codes.
 const CANCELLED: i32 = 1;
@@ -34,6 +33,7 @@ const UNAVAILABLE: i32 = 14;
 /// A client of the cluster's members.
 pub(super) struct Cluster {
     client: Client,
+    anonymous: Client,
 }
 
 impl Cluster {
@@ -45,6 +45,7 @@ impl Cluster {
         let mut config = Config::new(endpoints);
         config.request_max_bytes = usize::MAX;
         config.tls = tls;
+        let anonymous = Client::new(config.clone())?.with_time_limit(Some(RESPONSE_TIMEOUT));
         if let Some(user) = user {
             let (name, password) =
                 user.split_once(':').context("--target-user must be NAME:PASSWORD")?;
@@ -52,7 +53,7 @@ impl Cluster {
             config.user = Some(User::Password { name, password });
         }
         let client = Client::new(config)?.with_time_limit(Some(RESPONSE_TIMEOUT));
-        Ok(Self { client })
+        Ok(Self { client, anonymous })
     }
 }
 
@@ -79,10 +80,32 @@ fn is_open(error: &Error) -> bool {
 }
 
 fn target_error(error: &Error) -> TargetError {
-    TargetError(error.connection_failure().unwrap_or_else(|| error.to_string()))
+    let text = error.connection_failure().unwrap_or_else(|| error.to_string());
+    TargetError { text, reason: error.reason() }
 }
 
 impl Target for Cluster {
+    async fn is_auth_on(&self) -> Result<bool, TargetError> {
+        match ask(|| self.client.auth_status(AuthStatusRequest {})).await {
+            Ok(status) => Ok(status.enabled),
+            // Some releases tell only root.
+            Err(error) if error.is(Reason::PermissionDenied) => Ok(true),
+            // etcd 3.4 lacks that method, but with auth it refuses a client that has not logged in.
+            Err(error) if error.code() == Some(Code::Unimplemented) => {
+                match ask(|| self.anonymous.user_list(AuthUserListRequest {})).await {
+                    Ok(_) => Ok(false),
+                    Err(error)
+                        if error.is(Reason::NoLogin) || error.is(Reason::PermissionDenied) =>
+                    {
+                        Ok(true)
+                    }
+                    Err(error) => Err(target_error(&error)),
+                }
+            }
+            Err(error) => Err(target_error(&error)),
+        }
+    }
+
     async fn look(&self, keys: &[Bytes]) -> Result<Vec<Option<Present>>, TargetError> {
         let range = |key: &Bytes| {
             let range = RangeRequest { key: key.clone(), ..RangeRequest::default() };
@@ -93,13 +116,13 @@ impl Target for Cluster {
         let response = ask(|| self.client.txn(request.clone())).await;
         let responses = response.map_err(|error| target_error(&error))?.responses;
         if responses.len() != keys.len() {
-            return Err(TargetError("a response is missing".to_owned()));
+            return Err(TargetError::new("a response is missing"));
         }
         let read = |response| match response {
             Some(response_op::Response::Range(range)) => {
                 Ok(range.kvs.into_iter().next().map(Present::from))
             }
-            _ => Err(TargetError("expected a range response".to_owned())),
+            _ => Err(TargetError::new("expected a range response")),
         };
         responses.into_iter().map(|response| read(response.response)).collect()
     }
@@ -107,7 +130,7 @@ impl Target for Cluster {
     async fn grant(&self, lease: i64, ttl_seconds: i64) -> Result<(), TargetError> {
         let request = LeaseGrantRequest { id: lease, ttl: ttl_seconds };
         match ask(|| self.client.lease_grant(request)).await {
-            Err(error) if !error.is_text(LEASE_EXISTS) => Err(target_error(&error)),
+            Err(error) if !error.is(Reason::LeaseExists) => Err(target_error(&error)),
             Ok(_) | Err(_) => Ok(()),
         }
     }

@@ -6,6 +6,7 @@ use std::io::IsTerminal as _;
 use cli::{ProgressBar, escape, note};
 
 use super::plan::Plan;
+use super::source::Source;
 use super::transfer::{Outcome, Progress, Survey};
 
 /// Number of steps in which the progress is reported if standard error is not a terminal.
@@ -42,14 +43,19 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(crate) fn new(source: &str, index: u64, plan: &Plan) -> Self {
+    pub(crate) fn new(source: &Source, plan: &Plan) -> Self {
         let counts = &plan.counts;
+        let hidden = match counts.hidden {
+            count if source.is_whole => count.to_string(),
+            0 => "unknown".to_owned(),
+            count => format!("at least {count}"),
+        };
         let lines = vec![
-            ("source", format!("{source} at v2 index {index}")),
+            ("source", format!("{} at v2 index {}", source.name, source.index)),
             ("keys", counts.keys.to_string()),
             ("directories", counts.directories.to_string()),
             ("empty directories", plan.empty_directories.len().to_string()),
-            ("hidden keys", counts.hidden.to_string()),
+            ("hidden keys", hidden),
             ("keys with a TTL", counts.expiring.to_string()),
             ("expired keys, left out", counts.expired.to_string()),
             ("leases", plan.leases.len().to_string()),

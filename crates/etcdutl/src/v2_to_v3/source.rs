@@ -6,6 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use datadir::{Past, V2State};
 use etch_client::v2::{Client, Config, Credentials, Endpoint, Get};
+use etch_client::{Config as V3Config, User};
+use futures_util::{StreamExt as _, stream};
 use osdisk::OsDisk;
 
 use super::arguments::Arguments;
@@ -18,11 +20,18 @@ const NOT_FOUND: u16 = 100;
 /// Error code of the v2 API for a key that the user may not read.
 const UNAUTHORIZED: u16 = 110;
 
-/// The v2 nodes at one index.
+/// Concurrent reads of hidden nodes share their round trips to the quorum.
+const CONCURRENT_READS: usize = 32;
+
+/// The v2 nodes at one index. From a running cluster, hidden ones are read afterwards.
 pub(crate) struct Source {
     pub(crate) name: String,
     pub(crate) index: u64,
     pub(crate) nodes: Vec<Node>,
+    /// Whether all hidden nodes are among them.
+    pub(crate) is_whole: bool,
+    /// Whether auth guards them.
+    pub(crate) is_protected: bool,
     /// The state of the member whose files were read; `None` for a running cluster.
     pub(crate) member: Option<V2State>,
 }
@@ -47,25 +56,51 @@ fn read_files(arguments: &Arguments) -> Result<Source> {
         name: dir.display().to_string(),
         index: state.tree.index(),
         nodes: Node::all_of(&state.tree),
+        is_whole: true,
+        is_protected: is_auth_on(&state),
         member: Some(state),
     })
 }
 
-async fn read_cluster(arguments: &Arguments) -> Result<Source> {
+fn is_auth_on(state: &V2State) -> bool {
+    state
+        .tree
+        .files(v2auth::paths::ENABLED)
+        .iter()
+        .any(|(_, value)| v2auth::paths::is_enabled(value))
+}
+
+fn client(arguments: &Arguments, credentials: Option<Credentials>) -> Result<Client> {
     let urls = arguments.source_endpoints();
     let endpoints: Result<Vec<Endpoint>, _> = urls.iter().map(|url| Endpoint::parse(url)).collect();
     let mut config = Config::new(endpoints?);
     config.header_timeout = Some(RESPONSE_TIMEOUT);
     config.tls = arguments.tls.clone();
+    config.credentials = credentials;
+    Ok(Client::new(config)?)
+}
+
+async fn read_cluster(arguments: &Arguments) -> Result<Source> {
+    let urls = arguments.source_endpoints();
+    let mut credentials = None;
     if let Some(user) = &arguments.user {
         let (user, password) = user.split_once(':').context("--user must be NAME:PASSWORD")?;
-        config.credentials = Some(Credentials { user: user.into(), password: password.into() });
+        credentials = Some(Credentials { user: user.into(), password: password.into() });
     }
-    let client = Client::new(config)?;
+    let guest = client(arguments, None)?;
+    let client = client(arguments, credentials.clone())?;
+
     // A recursive read shows the whole tree at one index. With `quorum`, that index is not older
     // than the request.
     let how = Get { recursive: true, sorted: false, quorum: true };
-    let mut source = Source { name: urls.join(","), index: 0, nodes: Vec::new(), member: None };
+    let mut source = Source {
+        name: urls.join(","),
+        index: 0,
+        nodes: Vec::new(),
+        is_whole: false,
+        is_protected: true,
+        member: None,
+    };
     for path in std::iter::once(&arguments.path).chain(&arguments.hidden) {
         let response = match client.keys().get(path, how).await {
             Err(error) if error.is_code(NOT_FOUND) => {
@@ -88,7 +123,58 @@ async fn read_cluster(arguments: &Arguments) -> Result<Source> {
             }
         }
     }
+
+    source.is_protected = !is_open(&guest).await.context("ask whether v2 auth is on")?;
+    if let Some(names) = hidden_names(arguments, credentials).await? {
+        add_hidden(&mut source, &client, &names, how).await.context("read hidden v2 keys")?;
+        source.is_whole = true;
+    }
     Ok(source)
+}
+
+/// Whether v2 serves a client without a login, and has its auth off.
+async fn is_open(guest: &Client) -> Result<bool> {
+    let text = guest.document("/v2/auth/enable").await?.text;
+    let status = serde_json::from_str::<serde_json::Value>(&text);
+    Ok(status.is_ok_and(|status| status["enabled"] == false))
+}
+
+/// Returns the hidden nodes under `--path`; `None` if the cluster does not list them.
+async fn hidden_names(
+    arguments: &Arguments,
+    user: Option<Credentials>,
+) -> Result<Option<Vec<String>>> {
+    let mut config = V3Config::new(arguments.source_endpoints());
+    config.tls = arguments.tls.clone();
+    config.user =
+        user.map(|Credentials { user, password }| User::Password { name: user, password });
+
+    let client = etch_client::Client::new(config)?.with_time_limit(Some(RESPONSE_TIMEOUT));
+    let names = client.v2_hidden_names(&format!("{}/", arguments.root())).await;
+    names.context("list hidden v2 keys")
+}
+
+async fn add_hidden(
+    source: &mut Source,
+    client: &Client,
+    names: &[String],
+    how: Get,
+) -> Result<()> {
+    let keys = client.keys();
+    let mut reads = stream::iter(names).map(|name| keys.get(name, how)).buffered(CONCURRENT_READS);
+    while let Some(response) = reads.next().await {
+        match response {
+            Ok(response) => add(&mut source.nodes, response.node)?,
+            // It has been deleted since it was listed.
+            Err(error) if error.is_code(NOT_FOUND) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+
+    // `--hidden` may have named some of them.
+    source.nodes.sort_by(|left, right| left.path.cmp(&right.path));
+    source.nodes.dedup_by(|left, right| left.path == right.path);
+    Ok(())
 }
 
 /// The directories above a path, without the root. If one of them expires, everything in it

@@ -18,9 +18,9 @@ use super::plan::{Pair, Plan};
 
 /// Maximum number of operations in a transaction: etcd's default for `--max-txn-ops`.
 const BATCH_OPS_MAX: usize = 128;
-/// Maximum size of the keys and values in a transaction. It is well below etcd's default for
-/// `--max-request-bytes`, 1.5 MiB. A pair that is larger gets its own transaction.
-const BATCH_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of the keys and values in a transaction. With their comparisons, they stay below
+/// nginx's default limit of 1 MiB, and etcd's of 1.5 MiB. A pair that is larger gets its own transaction.
+const BATCH_BYTES_MAX: usize = 500 << 10;
 /// How many times a transaction is tried if other clients keep changing its keys.
 const ATTEMPTS: usize = 5;
 /// Maximum number of keys that an error message lists.
@@ -54,11 +54,24 @@ impl From<KeyValue> for Present {
 
 /// The error message of a target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct TargetError(pub String);
+#[error("{text}")]
+pub(crate) struct TargetError {
+    pub(crate) text: String,
+    /// Why a running cluster has refused the request.
+    pub(crate) reason: Option<etch_client::Reason>,
+}
+
+impl TargetError {
+    pub(crate) fn new(text: impl std::fmt::Display) -> Self {
+        Self { text: text.to_string(), reason: None }
+    }
+}
 
 /// A v3 store to which keys can be written.
 pub(crate) trait Target {
+    /// Whether the store asks its clients who they are.
+    fn is_auth_on(&self) -> impl Future<Output = Result<bool, TargetError>> + Send;
+
     /// Reads the current state of the given keys, and returns the states in the same order. The
     /// caller passes at most as many keys as fit in a transaction.
     fn look(

@@ -11,6 +11,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
 
+/// The directory in which etcd 0.4 keeps its own members and settings.
+const INTERNAL: &str = "/_etcd";
+
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
@@ -42,7 +45,7 @@ struct Node {
     children: Option<BTreeMap<String, Node>>,
 }
 
-/// Returns all keys in the tree, sorted; then those under the given hidden keys.
+/// Returns all keys of users, sorted; then those that `hidden` names in [`INTERNAL`].
 pub(super) fn entries(bytes: &[u8], hidden: &[String], now: i64) -> Result<Vec<Entry>, String> {
     let store: Store = if bytes.first() == Some(&b'{') {
         serde_json::from_slice(bytes).map_err(|error| error.to_string())?
@@ -59,7 +62,9 @@ pub(super) fn entries(bytes: &[u8], hidden: &[String], now: i64) -> Result<Vec<E
             node = child.ok_or_else(|| format!("Key not found ({key})"))?;
         }
         let path: String = names.iter().map(|name| format!("/{name}")).collect();
-        collect(node, &path, now, &mut entries)?;
+        if names.first() == Some(&&INTERNAL[1..]) {
+            collect(node, &path, now, &mut entries)?;
+        }
     }
     Ok(entries)
 }
@@ -89,8 +94,11 @@ fn collect(node: &Node, path: &str, now: i64, entries: &mut Vec<Entry>) -> Resul
         entries.push(Entry { key: path.to_owned(), value: node.value.clone(), ttl });
         return Ok(());
     };
-    for (name, child) in children.iter().filter(|(name, _)| !name.starts_with('_')) {
-        collect(child, &format!("{path}/{name}"), now, entries)?;
+    for (name, child) in children {
+        let path = format!("{path}/{name}");
+        if path != INTERNAL {
+            collect(child, &path, now, entries)?;
+        }
     }
     Ok(())
 }
@@ -133,8 +141,9 @@ mod tests {
     }
 
     #[test]
-    fn import_lists_the_snapshot_keys_and_hidden_ones_only_on_request() {
-        let expected = vec![entry("/a/x", "1", Some(7)), entry("/b", "2", None)];
+    fn import_lists_the_snapshot_keys_and_internal_ones_only_on_request() {
+        let expected =
+            vec![entry("/a/_c", "h", None), entry("/a/x", "1", Some(7)), entry("/b", "2", None)];
         assert_eq!(entries(TREE.as_bytes(), &[], 3).unwrap(), expected);
         let with_hidden = entries(TREE.as_bytes(), &["_etcd".to_owned()], 3).unwrap();
         assert_eq!(with_hidden.last().unwrap(), &entry("/_etcd/m", "3", None));

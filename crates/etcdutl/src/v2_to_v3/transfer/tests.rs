@@ -29,6 +29,10 @@ impl Store {
 }
 
 impl Target for Fake {
+    async fn is_auth_on(&self) -> Result<bool, TargetError> {
+        Ok(false)
+    }
+
     async fn look(&self, keys: &[Bytes]) -> Result<Vec<Option<Present>>, TargetError> {
         let store = self.0.lock().unwrap();
         Ok(keys.iter().map(|key| store.keys.get(key).cloned()).collect())
@@ -56,7 +60,7 @@ impl Target for Fake {
                 _ => None,
             });
             if leases.into_iter().any(|lease| lease != 0 && !store.leases.contains(&lease)) {
-                return Err(TargetError("requested lease not found".to_owned()));
+                return Err(TargetError::new("requested lease not found"));
             }
             for op in request.success {
                 let Some(request_op::Request::RequestPut(put)) = op.request else { panic!() };

@@ -27,6 +27,7 @@ mod proxy_failover;
 mod timed;
 #[cfg(feature = "slow")]
 mod watches;
+mod whole_exports;
 
 e2e::scripts!(V2: keys, directories, conditions, invalid_fields, ttl, watch_events, watch_history);
 e2e::scripts!(V2: auth_requests, permissions, members_api, lost_quorum);

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use e2e::{Etcdctl, Exit, Finished, Program, Sandbox, http};
+use e2e::{Etcdctl, Exit, Finished, Operator, Program, Sandbox, http};
 
 /// Number of keys to move. They do not all fit into one transaction.
 const LISTED: usize = 150;
@@ -60,6 +60,8 @@ fn assert_moved(client: &e2e::Client, hidden: bool) {
 
 #[track_caller]
 fn between_running(source: Program, target: Option<Program>) {
+    let lists_hidden = source == Program::Ours;
+    let total = LISTED + 5 + usize::from(lists_hidden);
     let sandbox = Sandbox::new("v2-to-v3");
     let source = sandbox.member_with_v2(source, "source").start();
     let target = target.map(|program| sandbox.member_with_v2(program, "target").start());
@@ -71,25 +73,25 @@ fn between_running(source: Program, target: Option<Program>) {
     let arguments: Vec<&str> = std::iter::once(from.as_str()).chain(to.as_deref()).collect();
     let client = e2e::Client::new(target.as_ref().unwrap_or(&source).client());
     let dry = move_keys(&[&arguments[..], &["--dry-run"]].concat()).success();
-    assert!(dry.contains(&format!("to be written: {}\n", LISTED + 5)), "{dry}");
+    assert!(dry.contains(&format!("to be written: {total}\n")), "{dry}");
+    let hidden = if lists_hidden { "hidden keys: 1\n" } else { "hidden keys: unknown\n" };
+    assert!(dry.contains(hidden), "{dry}");
     assert_eq!(client.list(""), []);
     let first = move_keys(&arguments);
-    let total = LISTED + 5;
     let progress = format!("{total} of {total} keys written\n");
     assert!(first.stderr.ends_with(&progress), "{first:?}");
     let first = first.success();
     assert!(first.contains("empty directory: /none\n"), "{first}");
-    assert_moved(&client, false);
-    let after = client.list("");
+    assert_moved(&client, lists_hidden);
     let hidden = [&arguments[..], &["--hidden=/a/_hidden"]].concat();
     let second = move_keys(&hidden).success();
-    assert!(second.contains("written: 1 in 1 transactions\n"), "{second}");
+    assert!(second.contains(&format!("\nwritten: {} in", usize::from(!lists_hidden))), "{second}");
     assert_moved(&client, true);
     client.put("/a/b/c", "new");
     let refused = move_keys(&arguments);
     assert_eq!(refused.exit, Exit::Code(1), "{refused:?}");
     assert!(refused.stderr.contains("1 keys have a different value or lease in v3"), "{refused:?}");
-    assert_eq!(client.list("").len(), after.len() + 1);
+    assert_eq!(client.list("").len(), LISTED + 6);
     let _ = move_keys(&[&arguments[..], &["--overwrite"]].concat()).success();
     assert_moved(&client, true);
     let now = http::get(source.client(), "/v2/keys/?recursive=true&sorted=true").expect("GET").body;
@@ -100,6 +102,27 @@ fn between_running(source: Program, target: Option<Program>) {
 #[test]
 fn keys_are_migrated_within_a_running_cluster() {
     between_running(Program::Ours, None);
+}
+
+#[test]
+fn protected_keys_are_copied_only_into_a_store_with_auth() {
+    let mut site = Operator::start("v2-to-v3-auth", 1, &[("bcrypt-cost", "4")]);
+    site.ok("v2 set /secret 1 && v2 set /_more 2 && v2 user add root:pw && v2 auth enable");
+    site.ok("v2 --username root:pw role remove guest");
+
+    let copy = "etcdutl v2-to-v3 --endpoints $M0 --user root:pw";
+    let dir = site.cluster.member(0).spec().data_dir().display().to_string();
+    site.fails(copy, &["auth enable"]);
+    site.fails(
+        &format!("etcdutl v2-to-v3 --data-dir {dir} --target-endpoints $M0"),
+        &["auth enable"],
+    );
+    assert_eq!(site.ok("etcdctl get --prefix ''"), "");
+
+    site.ok("etcdctl user add root:pw && etcdctl auth enable");
+    site.fails(copy, &["--target-user"]);
+    let report = site.ok(&format!("{copy} --target-user root:pw"));
+    assert!(report.contains("hidden keys: 1\n") && report.contains("written: 2 in"), "{report}");
 }
 
 #[test]

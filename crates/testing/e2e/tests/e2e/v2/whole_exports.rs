@@ -1,0 +1,28 @@
+//! `export --v2` and the names that begin with `_`.
+
+use e2e::Operator;
+
+#[test]
+fn an_export_has_the_hidden_keys_or_says_that_it_lacks_them() {
+    let mut site = Operator::start("settings-v2-whole", 1, &[("bcrypt-cost", "4")]);
+    site.ok("export TMPDIR=$PWD; v2 set /app/a 1 && v2 set /app/_d/_e/f 2 && v2 mkdir /app/_none");
+    let whole = "_d/_e/f: 2\n_none/: \"\"\na: 1\n";
+    let is_whole = |site: &mut Operator, flags: &str| {
+        let output = site.run(&format!("etcdctl export --v2 /app {flags}"));
+        assert_eq!(output.code, 0, "{output}");
+        assert_eq!(output.stdout == whole, !output.stderr.contains("are missing"), "{output}");
+        output.stdout == whole
+    };
+    assert!(is_whole(&mut site, ""));
+
+    // A file without the hidden keys, such as an export from Go's members, does not delete them.
+    site.ok("etcdctl export --v2 /app | etcdctl apply --v2 /copy - --prune --yes");
+    site.ok("echo 'a: 1' | etcdctl apply --v2 /copy - --prune --yes");
+    assert_eq!(site.ok("etcdctl export --v2 /copy"), whole);
+
+    site.ok("etcdctl user add root:pw && etcdctl auth enable");
+    assert!(is_whole(&mut site, "--user root:pw"));
+    site.ok("etcdctl auth disable --user root:pw && v2 user add root:other && v2 auth enable");
+    assert!(is_whole(&mut site, "--user root:other"));
+    assert!(!is_whole(&mut site, ""));
+}
