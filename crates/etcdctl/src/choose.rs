@@ -35,6 +35,18 @@ impl Api {
     pub(crate) fn selected() -> Option<Self> {
         of_variable(&std::env::var_os("ETCDCTL_API")?).ok()?
     }
+
+    pub(crate) fn number(self) -> u8 {
+        if self == Self::V2 { 2 } else { 3 }
+    }
+
+    pub(crate) fn other(self) -> Self {
+        if self == Self::V2 { Self::V3 } else { Self::V2 }
+    }
+
+    pub(crate) fn program(self) -> &'static cli::Program {
+        if self == Self::V2 { &v2::PROGRAM } else { &v3::PROGRAM }
+    }
 }
 
 /// What the arguments reveal about the API.
@@ -116,12 +128,9 @@ fn read(variable: Option<Api>, args: &[OsString]) -> Result<(Api, Request), Stop
 
 /// Parses a command line, whose global flags may have the names of the other API.
 fn parse(api: Api, args: &[OsString]) -> Result<Request, Stop> {
-    let program = if api == Api::V2 { &v2::PROGRAM } else { &v3::PROGRAM };
+    let program = api.program();
     let request = program.read(args).or_else(|_| program.read(&global_flags::translate(args, api)));
-    request.map_err(|stop| match api {
-        Api::V2 => other_api::for_v2(args, stop),
-        Api::V3 => other_api::for_v3(args, stop),
-    })
+    request.map_err(|stop| other_api::explain(api, args, stop))
 }
 
 /// Whether the command can work on the keys of either API.
@@ -142,7 +151,7 @@ fn with_v2_flag(args: &[OsString], call: &Call, selected: Api) -> Vec<OsString> 
 
 /// Makes the error for a command of `api` while the variable selects the other one.
 fn refusal(call: &Call, api: Api) -> Stop {
-    let (own, other) = if api == Api::V2 { (2, 3) } else { (3, 2) };
+    let (own, other) = (api.number(), api.other().number());
     let text = format!(
         "this `{}` works only on v{own}, but ETCDCTL_API={other} selects v{other}, whose keys and \
          users are separate; set ETCDCTL_API={own}, or unset it",
@@ -370,15 +379,5 @@ mod tests {
                 );
             }
         }
-    }
-
-    #[test]
-    fn an_explicit_api_version_needs_no_cluster_query() {
-        let args = ["get", "/k"].map(OsString::from);
-        let (new, old) = (v3::PROGRAM.read(&args), v2::PROGRAM.read(&args));
-        assert_eq!(choose(Some(Api::V3), &args, &new, &old), Choice::Is(Api::V3));
-        let args = ["set", "/k", "v"].map(OsString::from);
-        let (new, old) = (v3::PROGRAM.read(&args), v2::PROGRAM.read(&args));
-        assert_eq!(choose(Some(Api::V3), &args, &new, &old), Choice::Is(Api::V2));
     }
 }

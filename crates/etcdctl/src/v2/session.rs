@@ -16,6 +16,7 @@ use tls::ClientSettings;
 
 use super::format::FORMATS;
 use super::stop::{NO_CONNECTION, SERVER, argument, failed};
+use crate::global_flags::variable;
 
 /// The default client URLs of a member: the current one, and that of etcd 0.4.
 pub(crate) const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379,http://127.0.0.1:4001";
@@ -164,7 +165,7 @@ impl Call {
         if let Some(user) = self.user.get() {
             return Ok(user.clone());
         }
-        let named = self.either("username", "ETCDCTL_USERNAME");
+        let named = self.either("username");
         let user = named.map(|user| credentials(&user, "Password: ")).transpose()?;
         Ok(self.user.get_or_init(|| user).clone())
     }
@@ -177,9 +178,9 @@ impl Call {
         let total = self.total_timeout();
         config.dial_timeout = if total.is_zero() { DIAL_TIMEOUT } else { total.min(DIAL_TIMEOUT) };
         config.tls = ClientSettings {
-            ca: self.path("ca-file", "ETCDCTL_CA_FILE"),
-            cert: self.path("cert-file", "ETCDCTL_CERT_FILE"),
-            key: self.path("key-file", "ETCDCTL_KEY_FILE"),
+            ca: self.path("ca-file"),
+            cert: self.path("cert-file"),
+            key: self.path("key-file"),
             server_name: domain,
             ..ClientSettings::default()
         };
@@ -197,10 +198,9 @@ impl Call {
 
     /// Returns the endpoints. If they come from SRV records, also returns the domain that their certificates must name.
     async fn endpoints(&self) -> Result<(Vec<Endpoint>, Option<String>), Stop> {
-        let is_insecure = self.globals.is("insecure-discovery")
-            || std::env::var_os("ETCDCTL_INSECURE_DISCOVERY")
-                .is_some_and(|value| !value.is_empty());
-        let domain = self.either("discovery-srv", "ETCDCTL_DISCOVERY_SRV");
+        let is_insecure =
+            self.globals.is("insecure-discovery") || variable("insecure-discovery").is_some();
+        let domain = self.either("discovery-srv");
         let mut urls = match &domain {
             Some(domain) => {
                 let name = std::env::var("ETCDCTL_DISCOVERY_SRV_NAME").unwrap_or_default();
@@ -223,7 +223,7 @@ impl Call {
             let given = names.into_iter().filter(|name| self.globals.is_given(name));
             let list = given
                 .filter_map(|name| self.globals.text(name).map(ToOwned::to_owned))
-                .chain(names.into_iter().filter_map(crate::global_flags::variable))
+                .chain(names.into_iter().filter_map(variable))
                 .next()
                 .map_or(DEFAULT_ENDPOINTS.to_owned(), |list| list.to_string_lossy().into_owned());
             let named = list.split(',').filter(|url| !url.trim().is_empty());
@@ -241,22 +241,19 @@ impl Call {
     }
 
     /// The value of a global flag, or of its environment variable.
-    fn either(&self, flag: &str, variable: &str) -> Option<String> {
-        self.os(flag, variable).map(|text| text.to_string_lossy().into_owned())
+    fn either(&self, flag: &str) -> Option<String> {
+        self.os(flag).map(|text| text.to_string_lossy().into_owned())
     }
 
-    fn path(&self, flag: &str, variable: &str) -> Option<PathBuf> {
-        self.os(flag, variable).map(PathBuf::from)
+    fn path(&self, flag: &str) -> Option<PathBuf> {
+        self.os(flag).map(PathBuf::from)
     }
 
-    fn os(&self, flag: &str, variable: &str) -> Option<OsString> {
+    fn os(&self, flag: &str) -> Option<OsString> {
         // The environment variable overrides the flag's default, so the flag counts only if it was
         // given.
         let given = self.globals.is_given(flag).then(|| self.globals.text(flag)).flatten();
-        given
-            .map(ToOwned::to_owned)
-            .or_else(|| std::env::var_os(variable))
-            .filter(|text| !text.is_empty())
+        given.map(ToOwned::to_owned).or_else(|| variable(flag)).filter(|text| !text.is_empty())
     }
 }
 

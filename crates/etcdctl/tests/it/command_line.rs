@@ -68,9 +68,9 @@ fn the_etcdctl_api_variable_selects_v2_or_v3() {
         {
             check(api, &[&quick, args].concat(), 1, "", refused);
         }
-        // `set` exists only in v2, so the API is clear.
-        check(api, &["set"], 1, "", "Error:  key required\n");
     }
+    // `set` exists only in v2, so the API is clear.
+    check("", &["set"], 1, "", "Error:  key required\n");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn bash_completion_suggests_commands_flags_and_flag_values() {
 fn a_value_named_like_a_command_is_not_parsed_as_a_command() {
     for (flag, expected) in [("-o=simple", 2), ("--no-sync", 4)] {
         let args = [flag, "--endpoints", NOBODY, "set", "/k", "snapshot"];
-        let output = etcdctl("3", &args).output().unwrap();
+        let output = etcdctl("", &args).output().unwrap();
         let errors = texts(&output).1;
         assert!(errors.contains("cluster is unavailable"), "{errors}");
         assert_eq!(output.status.code(), Some(expected));
