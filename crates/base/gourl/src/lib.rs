@@ -5,6 +5,7 @@
 //!             default ports and refuses zones.
 //! Never:      resolves names; normalizes more than the scheme, because member IDs are derived from
 //!             the text.
+//! Invariants: the text of an [`EndpointUrl`] parses to the same URL.
 //! Source:     Go's package `net/url`; docs/decisions/0054-addresses-and-names.md.
 
 mod endpoint;

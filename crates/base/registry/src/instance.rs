@@ -69,7 +69,8 @@ impl Zone {
 fn is_dialable(record: &Record) -> bool {
     let Record { host, port, priority, weight, .. } = record;
     let last_label = host.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
-    let is_name = skydns::check_name(host).is_ok() && last_label.parse::<u64>().is_err();
+    let is_number = last_label.bytes().all(|byte| byte.is_ascii_digit());
+    let is_name = skydns::check_name(host).is_ok() && !is_number;
     (is_name || host.parse::<IpAddr>().is_ok())
         && u16::try_from(*port).and(u16::try_from(*priority)).is_ok()
         && u32::try_from(*weight).is_ok()
