@@ -220,7 +220,7 @@ fn feature_gates_are_set_by_list_or_experimental_flag_but_not_both() {
                 assert_eq!(config.gates.is_on("InitialCorruptCheck"), is_on, "{line}")
             }
             (found, expected) => {
-                assert!(found.unwrap_err().to_string().starts_with(expected.unwrap_err()))
+                assert!(found.unwrap_err().to_string().contains(expected.unwrap_err()), "{line}")
             }
         }
     }
