@@ -11,8 +11,6 @@ use etch_client::{Client, Code, Error, ErrorKind, v2};
 /// What v2 holds, seen from one command or one path of a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum V2Holds {
-    /// No keys.
-    Nothing,
     /// Keys, but none that would change the answer of v3.
     OtherKeys,
     /// The keys in question, and its answer is not known to equal that of v3.
@@ -31,11 +29,11 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Applies the rule.
+    /// Applies the rule to a v2 that has keys. Otherwise v3 answers.
     #[must_use]
     pub fn of(v3_has_keys: bool, v2: V2Holds) -> Self {
         match (v3_has_keys, v2) {
-            (_, V2Holds::Nothing) | (true, V2Holds::OtherKeys) => Self::V3,
+            (true, V2Holds::OtherKeys) => Self::V3,
             (false, _) => Self::V2,
             (true, V2Holds::OtherAnswer) => Self::Conflict,
         }

@@ -27,7 +27,7 @@ pub(crate) use v3::{V3, is_denial};
 const READ_MAX_BYTES: usize = 256 << 20;
 /// After a read fails to reach any member, other reads fail fast for this long.
 const OUTAGE_MEMORY: Duration = Duration::from_millis(400);
-/// How long to wait before retrying an API that the endpoints do not serve.
+/// How long to wait before retrying v3 if the endpoints do not serve it.
 const CLOSED_MEMORY: Duration = Duration::from_secs(60);
 
 /// Each watch reports an outage. Reports that are closer together than this are logged as one.

@@ -1,15 +1,14 @@
 //! Reads keys of v2.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use etch_client::User;
 use etch_client::v2::{Client, Config, Credentials, Error, Get, Keys, Node};
 use futures_util::{StreamExt as _, stream};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::{Budget, CLOSED_MEMORY, ReadError, Seen, outage};
+use super::{Budget, ReadError, Seen, outage};
 use crate::span::Subtree;
 
 /// Maximum number of concurrent requests of one reading. Each needs a connection.
@@ -28,8 +27,6 @@ pub(crate) struct V2 {
     /// Whether v2 has ever returned a key.
     is_used: watch::Sender<bool>,
     pub(crate) seen: Seen,
-    /// When v2 last turned out not to be served to this client, and the error.
-    closure: Mutex<Option<(Instant, Error)>>,
 }
 
 /// The response for one span.
@@ -65,7 +62,6 @@ impl V2 {
             index: AtomicU64::new(0),
             is_used: watch::Sender::new(false),
             seen: Seen::default(),
-            closure: Mutex::default(),
         })
     }
 
@@ -83,7 +79,7 @@ impl V2 {
 
         // The first response sets the index for all others, or shows that v2 cannot be read at all.
         let mut least = least.max(self.index.load(Relaxed));
-        let mut common_failure = self.recent_closure();
+        let mut common_failure: Option<Error> = None;
         let mut all = Vec::new();
         for batch in [first, keys, trees] {
             if let Some(error) = &common_failure {
@@ -108,26 +104,13 @@ impl V2 {
                         return Err(self.failure(error));
                     }
                     Err(error @ Error::Unavailable(_)) => common_failure = Some(error.clone()),
-                    Err(error) if Self::is_closed(error) => {
-                        *self.closure.lock() = Some((Instant::now(), error.clone()));
-                        common_failure = Some(error.clone());
-                    }
+                    Err(error) if Self::is_closed(error) => common_failure = Some(error.clone()),
                     Err(_) => {}
                 }
                 all.push((span, response));
             }
         }
         Ok(all)
-    }
-
-    fn recent_closure(&self) -> Option<Error> {
-        let (at, error) = self.closure.lock().clone()?;
-        (at.elapsed() < CLOSED_MEMORY && !self.is_used()).then_some(error)
-    }
-
-    /// Makes the next read try v2 again.
-    pub(super) fn forget_closure(&self) {
-        *self.closure.lock() = None;
     }
 
     /// Whether v2 has ever had a key that a template needs.
@@ -165,7 +148,6 @@ impl V2 {
     /// Makes later reads see at least this index.
     pub(crate) fn advance(&self, index: u64) {
         self.index.fetch_max(index, Relaxed);
-        self.forget_closure();
     }
 
     /// Whether the error means that v2 is not served, at least not to v3 users.

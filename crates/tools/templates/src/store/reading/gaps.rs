@@ -20,15 +20,6 @@ const REMEDY: &str = "choose with -backend etcdv2 or -backend etcdv3";
 impl Reading<'_> {
     /// Checks that the keys that were read are the right ones for `needs`, and all of them.
     pub(crate) async fn verify(&self, needs: &Needs) -> Result<(), ReadError> {
-        let result = self.verify_both(needs).await;
-        if result.is_err() {
-            // The retry must notice if v2 has been opened meanwhile.
-            self.store.v2.forget_closure();
-        }
-        result
-    }
-
-    async fn verify_both(&self, needs: &Needs) -> Result<(), ReadError> {
         self.check_v3_refusals(needs)?;
         self.check_v2_failures(needs).await?;
         self.check_conflicts(needs).await?;
@@ -154,15 +145,12 @@ impl Reading<'_> {
         if self.store.backend == Backend::V2 {
             return Err(ReadError::Refused(message));
         }
-        // A path that was in v3 may become empty.
-        if self.has_v3_keys || self.store.v3.seen.contains(&span) {
-            return Ok(());
-        }
 
-        let v2 = if self.store.v2.has_keys().await? { V2Holds::OtherKeys } else { return Ok(()) };
-        match Verdict::of(self.v3_has_keys(&span, b"").await?, v2) {
-            Verdict::V2 => Err(ReadError::Refused(message)),
-            Verdict::V3 | Verdict::Conflict => Ok(()),
-        }
+        // A path that was in v3 may become empty.
+        let is_v2 = !self.has_v3_keys
+            && !self.store.v3.seen.contains(&span)
+            && self.store.v2.has_keys().await?
+            && Verdict::of(self.v3_has_keys(&span, b"").await?, V2Holds::OtherKeys) == Verdict::V2;
+        if is_v2 { Err(ReadError::Refused(message)) } else { Ok(()) }
     }
 }
