@@ -155,7 +155,7 @@ fn transactions_are_split_by_operation_count_and_size() {
     let fake = Fake::default();
     assert_eq!(run(&fake, &plan(&small), false).unwrap().1.transactions, 3);
     assert_eq!(fake.0.lock().unwrap().largest_batch, 128);
-    let value = "v".repeat(300_000);
+    let value = "v".repeat(BATCH_BYTES_MAX * 3 / 10);
     let large: Vec<(&str, &str)> = small[..7].iter().map(|(key, _)| (*key, &*value)).collect();
     assert_eq!(run(&Fake::default(), &plan(&large), false).unwrap().1.transactions, 3);
 }
