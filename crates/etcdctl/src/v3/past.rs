@@ -60,7 +60,7 @@ pub(super) fn time(call: &Call, name: &str, clock: &Clock) -> Result<Option<i64>
 
 /// Whether `--from` names an archive.
 pub(super) fn is_archive(call: &Call) -> bool {
-    call.flags.string("from").contains("://")
+    gourl::Url::split(&call.flags.string("from")).scheme().is_some()
 }
 
 /// Lists the archive that `--from` names, if it names one.
