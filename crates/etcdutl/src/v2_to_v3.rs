@@ -77,9 +77,7 @@ async fn transfer(arguments: &Arguments, text: &mut String) -> Result<()> {
     let mut report = Report::new(&source, &plan);
     if !source.is_whole && !arguments.rules().skip_hidden {
         note("keys whose names begin with _ are not copied, unless --hidden names them");
-        hint(
-            "only members that run etch list them, and with auth only for root; --data-dir has them all",
-        );
+        hint("only members that run etch list them, with auth for root; --data-dir has them all");
     }
 
     let done = match (arguments.target(), &arguments.data_dir) {

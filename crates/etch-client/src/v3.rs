@@ -57,6 +57,7 @@ pub use config::{Config, User};
 pub use election::Election;
 pub use error::Error;
 pub use error_kind::ErrorKind;
+pub use hidden_names::HiddenNames;
 pub use keep_alive::KeepAlive;
 pub use lock::Lock;
 pub use lock_guard::LockGuard;

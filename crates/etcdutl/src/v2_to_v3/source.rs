@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use datadir::{Past, V2State};
 use etch_client::v2::{Client, Config, Credentials, Endpoint, Get};
-use etch_client::{Config as V3Config, User};
+use etch_client::{Config as V3Config, HiddenNames, User};
 use futures_util::{StreamExt as _, stream};
 use osdisk::OsDisk;
 
@@ -125,9 +125,17 @@ async fn read_cluster(arguments: &Arguments) -> Result<Source> {
     }
 
     source.is_protected = !is_open(&guest).await.context("ask whether v2 auth is on")?;
-    if let Some(names) = hidden_names(arguments, credentials).await? {
-        add_hidden(&mut source, &client, &names, how).await.context("read hidden v2 keys")?;
-        source.is_whole = true;
+    let has_chosen = arguments.rules().skip_hidden || !arguments.hidden.is_empty();
+    match hidden_names(arguments, credentials).await? {
+        HiddenNames::Listed(names) => {
+            add_hidden(&mut source, &client, &names, how).await.context("read hidden v2 keys")?;
+            source.is_whole = true;
+        }
+        HiddenNames::Withheld if !has_chosen => bail!(
+            "v2 has names that begin with _, which only root may list; pass --user root, \
+             name them with --hidden, or leave them out with --skip-hidden"
+        ),
+        HiddenNames::Withheld | HiddenNames::Unknown => {}
     }
     Ok(source)
 }
@@ -139,11 +147,8 @@ async fn is_open(guest: &Client) -> Result<bool> {
     Ok(status.is_ok_and(|status| status["enabled"] == false))
 }
 
-/// Returns the hidden nodes under `--path`; `None` if the cluster does not list them.
-async fn hidden_names(
-    arguments: &Arguments,
-    user: Option<Credentials>,
-) -> Result<Option<Vec<String>>> {
+/// Returns the hidden nodes under `--path`.
+async fn hidden_names(arguments: &Arguments, user: Option<Credentials>) -> Result<HiddenNames> {
     let mut config = V3Config::new(arguments.source_endpoints());
     config.tls = arguments.tls.clone();
     config.user =

@@ -2,7 +2,7 @@
 //!
 //! Source:     console-api.md.
 
-use proto::etch::FindRequest;
+use proto::etch::{FindRequest, SummaryRequest, SummaryResponse};
 
 use super::ErrorKind;
 use super::client::Client;
@@ -13,17 +13,31 @@ const HIDDEN: &str = "/_[^/]*/?$";
 /// The most entries that a member puts into a page.
 const PAGE_ENTRIES: i64 = 1000;
 
+/// What a cluster tells about the v2 nodes whose names begin with `_`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HiddenNames {
+    /// All their paths. A recursive get of the directory and of each path returns the whole tree.
+    Listed(Vec<String>),
+    /// There are some, which only root may list.
+    Withheld,
+    /// Only etch tells, and only over gRPC.
+    Unknown,
+}
+
 impl Client {
-    /// Returns the paths under a v2 directory whose last element begins with `_`. `directory` has
-    /// a slash at both ends. A recursive get of it and of each path returns the whole tree.
-    ///
-    /// Returns `None` if they cannot be listed: only etch does that, over gRPC, and with auth only
-    /// for root.
+    /// Returns the hidden nodes under a v2 directory, which has a slash at both ends.
     ///
     /// # Errors
     /// Fails if a member that can list them does not answer in time.
-    pub async fn v2_hidden_names(&self, directory: &str) -> Result<Option<Vec<String>>, Error> {
-        let Some(client) = self.as_root_of_v2().await? else { return Ok(None) };
+    pub async fn v2_hidden_names(&self, directory: &str) -> Result<HiddenNames, Error> {
+        // The endpoint may serve only v2, as a v2 proxy does.
+        if self.check_connection().await.is_err() {
+            return Ok(HiddenNames::Unknown);
+        }
+        let Some(client) = self.as_root_of_v2().await? else {
+            return self.check_hidden_names(directory).await;
+        };
+
         let mut request = FindRequest {
             v2: true,
             prefix: directory.to_owned().into(),
@@ -36,28 +50,37 @@ impl Client {
         let mut names = Vec::new();
         loop {
             let page = client.call_etch("/etch.Browse/Find", request.clone()).await?;
-            let Some(proto::etch::Page { entries, next, .. }) = page else { return Ok(None) };
+            let Some(proto::etch::Page { entries, next, .. }) = page else {
+                return Ok(HiddenNames::Unknown);
+            };
             let paths = entries.iter().map(|entry| String::from_utf8_lossy(&entry.key));
             names.extend(paths.filter(|path| path != directory).map(|path| path.into_owned()));
             if next.is_empty() {
-                return Ok(Some(names));
+                return Ok(HiddenNames::Listed(names));
             }
             request.from = next;
         }
     }
 
+    /// Asks only whether there are any, which each user may.
+    async fn check_hidden_names(&self, directory: &str) -> Result<HiddenNames, Error> {
+        let request = SummaryRequest {
+            v2: true,
+            prefix: directory.to_owned().into(),
+            checks_hidden: true,
+            ..SummaryRequest::default()
+        };
+        let summary = self.for_store(true).call_etch("/etch.Browse/Summary", request).await;
+        Ok(match unless_refused::<SummaryResponse>(summary)?.has_hidden {
+            Some(false) => HiddenNames::Listed(Vec::new()),
+            Some(true) => HiddenNames::Withheld,
+            None => HiddenNames::Unknown,
+        })
+    }
+
     /// Returns a client to which members show hidden names. To others, they silently show none.
     async fn as_root_of_v2(&self) -> Result<Option<Self>, Error> {
-        // The endpoint may serve only v2, as a v2 proxy does.
-        if self.check_connection().await.is_err() {
-            return Ok(None);
-        }
-
-        let rights = async |is_v2_user| match self.rights(is_v2_user).await {
-            Err(error) if error.is_passing() || error.kind() == ErrorKind::Timeout => Err(error),
-            Err(error @ Error::DeadlineExceeded { .. }) => Err(error),
-            outcome => Ok(outcome.ok().flatten().unwrap_or_default()),
-        };
+        let rights = async |is_v2_user| unless_refused(self.rights(is_v2_user).await);
         let Some(v2) = rights(true).await?.v2 else { return Ok(None) };
         if v2.is_auth_on {
             return Ok(v2.is_root.then(|| self.for_store(true)));
@@ -65,5 +88,14 @@ impl Client {
 
         let v3 = rights(false).await?.v3.unwrap_or_default();
         Ok(v3.is_root.then(|| self.clone()))
+    }
+}
+
+/// Returns an empty response if the member refuses or lacks the method, which a retry would not change.
+fn unless_refused<T: Default>(outcome: Result<Option<T>, Error>) -> Result<T, Error> {
+    match outcome {
+        Err(error) if error.is_passing() || error.kind() == ErrorKind::Timeout => Err(error),
+        Err(error @ Error::DeadlineExceeded { .. }) => Err(error),
+        outcome => Ok(outcome.ok().flatten().unwrap_or_default()),
     }
 }

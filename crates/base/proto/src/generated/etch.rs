@@ -163,13 +163,12 @@ pub struct SummaryRequest {
     #[prost(bytes = "bytes", tag = "3")]
     pub from: ::prost::bytes::Bytes,
     /// For v2, with a prefix that ends with a slash: sets only `keys`, to 1 if there is a key at or under
-    /// that name. This also works for a name that the user may read only in v3, and while v2 is off.
+    /// that name. This also works for a name that the user may read only in v3. A v2 that is off has no keys.
     #[prost(bool, tag = "4")]
     pub checks_name: bool,
-    /// With `checks_name`: the keys count only if v2 is on, v3 has a copy of none, and one of their
-    /// directories is empty in v3.
-    #[prost(bool, tag = "5")]
-    pub compares_with_v3: bool,
+    /// For v2, with a prefix that ends with a slash: sets only `has_hidden`.
+    #[prost(bool, tag = "6")]
+    pub checks_hidden: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SummaryResponse {
@@ -184,6 +183,9 @@ pub struct SummaryResponse {
     /// The revision of the store before the counting began.
     #[prost(int64, tag = "4")]
     pub revision: i64,
+    /// Whether a name under the prefix begins with an underscore, among those that the user may read.
+    #[prost(bool, optional, tag = "5")]
+    pub has_hidden: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HistoryRequest {

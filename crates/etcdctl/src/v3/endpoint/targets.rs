@@ -28,10 +28,15 @@ pub(crate) async fn targets(session: &Session) -> Result<Vec<Target>, Stop> {
     // A gRPC proxy lists itself, with the ID 0, in place of the members.
     if members.iter().all(|member| member.id == 0) {
         let Some(behind) = members_behind_proxy(client).await else {
-            note(
-                "warning: the members behind this gRPC proxy are unknown or out of reach, so only the proxy is asked",
-            );
-            hint("to cover every member, give a member's client URL in --endpoints");
+            // A report names the endpoint that it is about. Work on the members would stay undone.
+            let cause = "the members behind this gRPC proxy are unknown or out of reach";
+            let remedy = "to cover every member, give a member's client URL in --endpoints";
+            if session.call.path[0].name != "endpoint" {
+                return Err(Stop::error(FAILED, cause).with_hint(remedy));
+            }
+
+            note(&format!("warning: {cause}, so only the proxy is asked"));
+            hint(remedy);
             let urls = members.iter().flat_map(|proxy| &proxy.client_urls);
             return Ok(urls.map(|url| target(client, url)).collect());
         };

@@ -25,6 +25,7 @@ const FLAGS: &[Flag] = &[
     IDENTITY,
     HISTORY,
     V2,
+    Flag::new(&["skip-hidden"], Kind::Switch, "with v2, leave out the names that begin with _"),
 ];
 
 pub(crate) const COMMAND: Command =
@@ -42,6 +43,10 @@ fn run(call: &Call) -> Result<(), Stop> {
     let target = target(call, &clock)?;
 
     super::run(call, async |session: Session| {
+        if call.flags.is("skip-hidden") && !call.flags.is("v2") {
+            return Err(Stop::error(BAD_ARGUMENTS, "--skip-hidden needs --v2"));
+        }
+
         let mut file = File { export: Export::new(format(&session)?, &prefix), leased: 0 };
         let (source, revision) =
             session::until_interrupted(Source::at(&session, target, &clock)).await?;
@@ -143,9 +148,13 @@ async fn add_v2(
     prefix: &[u8],
     file: &mut File,
 ) -> Result<(), Stop> {
-    let nodes = match source {
+    let mut nodes = match source {
         Source::File(saved) => v2::read_file(saved, prefix)?,
         Source::Cluster(_) => v2::read_whole(session, prefix).await?,
     };
+
+    let skips_hidden = session.call.flags.is("skip-hidden");
+    let is_hidden = |key: &[u8]| key[prefix.len() - 1..].windows(2).any(|it| it == b"/_");
+    nodes.retain(|node| !(skips_hidden && is_hidden(&node.key)));
     v2::exported(&nodes).try_for_each(|stored| file.add(stored))
 }

@@ -175,7 +175,7 @@ pub(super) async fn summary(
         }
         bytes += scan.next_batch().await?.iter().map(size).sum::<i64>();
     }
-    Ok(pb::SummaryResponse { keys, bytes, next: Bytes::new(), revision })
+    Ok(pb::SummaryResponse { keys, bytes, next: Bytes::new(), revision, has_hidden: None })
 }
 
 /// Copies what it needs, because a slice would keep the whole batch in memory.

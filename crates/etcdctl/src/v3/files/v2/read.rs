@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cli::{ElapsedTime, Stop, TlsFlags, connection_hint, escape, hint, note};
 use datadir::Saved;
-use etch_client::Reason;
 use etch_client::v2::{Error, Get, Keys, Node, within};
+use etch_client::{HiddenNames, Reason};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{ancestors, is_directory};
@@ -111,15 +111,28 @@ pub(in crate::v3::files) async fn read_whole(
     prefix: &[u8],
 ) -> Result<Vec<Stored>, Stop> {
     let directory = String::from_utf8_lossy(prefix);
-    let names = session.client.v2_hidden_names(&directory).await.map_err(session::failed)?;
-    let hidden: Vec<&[u8]> = names.iter().flatten().map(String::as_bytes).collect();
-    let nodes = Tree::new(session)?.read(prefix, &hidden).await?;
-
-    if names.is_none() {
-        note("names that begin with _ are missing, if there are any");
-        hint("only members that run etch list them, over gRPC, and with auth only for root");
+    let tree = Tree::new(session)?;
+    if session.call.flags.is("skip-hidden") {
+        return tree.read(prefix, &[]).await;
     }
-    Ok(nodes)
+
+    match session.client.v2_hidden_names(&directory).await.map_err(session::failed)? {
+        HiddenNames::Listed(names) => {
+            tree.read(prefix, &Vec::from_iter(names.iter().map(String::as_bytes))).await
+        }
+        HiddenNames::Withheld => {
+            let text =
+                format!("{} has names that begin with _, which only root may list", escape(prefix));
+            Err(Stop::error(FAILED, text)
+                .with_hint("pass --user root, or --skip-hidden to leave them out"))
+        }
+        HiddenNames::Unknown => {
+            let nodes = tree.read(prefix, &[]).await?;
+            note("names that begin with _ are missing, if there are any");
+            hint("only members that run etch list them, over gRPC");
+            Ok(nodes)
+        }
+    }
 }
 
 /// Returns the nodes under a directory in a snapshot, sorted and with the hidden ones.

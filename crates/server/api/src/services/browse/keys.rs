@@ -118,6 +118,9 @@ pub(crate) async fn summary(
     if request.v2 && request.checks_name {
         return v2_names::check(call, request).await;
     }
+    if request.v2 && request.checks_hidden {
+        return v2_names::check_hidden(call, &request.prefix).await;
+    }
 
     scan(call, request.v2, Length::AllKeys, move |view| {
         let revision = view.source.handle.with_machine_blocking(|machine| {
@@ -135,6 +138,7 @@ pub(crate) async fn summary(
             bytes: number(totals.bytes),
             next,
             revision,
+            has_hidden: None,
         }
     })
     .await

@@ -4,8 +4,9 @@
 //!
 //! Invariants: reveals only whether a whole name is used, and only for names that the user may read
 //!             in one of the stores. Parts of names get no answer, so names cannot be spelled out.
+//!             Of hidden names, it reveals only whether a directory has any.
 
-use browse::{Span, View};
+use browse::{Row, Source as _, Span, View};
 use proto::etch as pb;
 use types::EtcdError;
 use types::error::GrpcCode;
@@ -15,6 +16,9 @@ use super::keys::Locked;
 use super::rights::Rights;
 use crate::call::{Call, V2Access};
 use crate::error::{Error, Result};
+
+/// Maximum number of keys that are scanned while the state is locked.
+const STEP_KEYS: usize = 1000;
 
 /// Responds to a request for a summary that has `checks_name` set.
 pub(super) async fn check(
@@ -26,14 +30,34 @@ pub(super) async fn check(
     Ok(pb::SummaryResponse { keys: is_used.into(), ..pb::SummaryResponse::default() })
 }
 
+/// Tells a client whether its listing of `folder` lacks hidden nodes. The scan has no pages, whose
+/// limits would reveal the names.
+pub(super) async fn check_hidden(call: &mut Call, folder: &[u8]) -> Result<pb::SummaryResponse> {
+    catch_up(call).await?;
+    let named_bytes = name_of(folder)?.len();
+    let readable = Rights::of(call, true).await?.readable;
+
+    let span = Span::below(folder);
+    let source = Locked { handle: call.handle().clone(), is_v2: true, shows_hidden: true };
+    let read = move || {
+        let mut has_hidden = false;
+        for mut rest in readable.iter().filter_map(|readable| readable.overlap(&span)) {
+            let mut visit = |row: Row<'_>| {
+                has_hidden |= row.fields().key[named_bytes..].windows(2).any(|it| it == b"/_");
+            };
+            while let Some(next) = source.scan(&rest, STEP_KEYS, &mut visit) {
+                rest.from = next;
+            }
+        }
+        has_hidden
+    };
+    let has_hidden = Some(call.api.browsing.scans.run(read).await?);
+    Ok(pb::SummaryResponse { has_hidden, ..pb::SummaryResponse::default() })
+}
+
 /// Returns whether v2 has keys under `folder`, or a key of that name. `folder` must end with a slash.
 pub(super) async fn is_used(call: &mut Call, folder: &[u8]) -> Result<bool> {
-    let Some(name) = folder.strip_suffix(b"/") else {
-        return Err(Error::new(
-            GrpcCode::InvalidArgument,
-            "etch: the prefix must end with a slash",
-        ));
-    };
+    let name = name_of(folder)?;
     authorize(call, name).await?;
 
     let spans = [only(name), Span::below(folder)];
@@ -43,6 +67,12 @@ pub(super) async fn is_used(call: &mut Call, folder: &[u8]) -> Result<bool> {
         spans.iter().any(|span| has_keys(&view, span))
     };
     Ok(call.api.browsing.pages.run(read).await?)
+}
+
+fn name_of(folder: &[u8]) -> Result<&[u8]> {
+    let invalid =
+        || Error::new(GrpcCode::InvalidArgument, "etch: the prefix must end with a slash");
+    folder.strip_suffix(b"/").ok_or_else(invalid)
 }
 
 async fn authorize(call: &mut Call, name: &[u8]) -> Result<()> {

@@ -74,10 +74,11 @@ fn wait_finds_a_passing_state_that_its_watch_never_reports() {
 #[test]
 fn the_cluster_flag_asks_a_proxy_whose_members_are_unknown_or_out_of_reach() {
     let check = |site: &mut Operator| {
-        for command in ["endpoint health", "endpoint status", "endpoint hashkv", "defrag"] {
+        for command in ["endpoint health", "endpoint status", "endpoint hashkv"] {
             let output = site.run(&format!("etcdctl {command} --cluster --dial-timeout 1s"));
             assert!(output.code == 0 && output.stderr.contains("only the proxy"), "{output}");
         }
+        site.fails("etcdctl defrag --cluster --dial-timeout 1s", &["unknown or out of reach"]);
     };
     let behind_our_proxy = |site: &mut Operator| {
         let proxy =

@@ -3,7 +3,7 @@
 use e2e::Operator;
 
 #[test]
-fn an_export_has_the_hidden_keys_or_says_that_it_lacks_them() {
+fn an_export_has_the_hidden_keys_or_fails() {
     let mut site = Operator::start("settings-v2-whole", 1, &[("bcrypt-cost", "4")]);
     site.ok("export TMPDIR=$PWD; v2 set /app/a 1 && v2 set /app/_d/_e/f 2 && v2 mkdir /app/_none");
     let whole = "_d/_e/f: 2\n_none/: \"\"\na: 1\n";
@@ -24,5 +24,11 @@ fn an_export_has_the_hidden_keys_or_says_that_it_lacks_them() {
     assert!(is_whole(&mut site, "--user root:pw"));
     site.ok("etcdctl auth disable --user root:pw && v2 user add root:other && v2 auth enable");
     assert!(is_whole(&mut site, "--user root:other"));
-    assert!(!is_whole(&mut site, ""));
+
+    // A guest cannot list them, and is told so only if there are any.
+    site.fails("etcdctl export --v2 /app", &["only root may list", "--skip-hidden"]);
+    assert_eq!(site.ok("etcdctl export --v2 /app --skip-hidden"), "a: 1\n");
+    let plain = site.run("etcdctl export --v2 /app/_d/_e");
+    assert!(plain.stdout == "f: 2\n" && !plain.stderr.contains("missing"), "{plain}");
+    site.fails("etcdutl v2-to-v3 --endpoints $ETCDCTL_ENDPOINTS", &["only root may list"]);
 }

@@ -15,7 +15,8 @@ use crate::store::{Backend, Needs, ReadError, V2};
 /// Maximum number of concurrent questions about v2. A member answers them on one thread.
 const QUESTIONS_MAX: usize = 8;
 
-const REMEDY: &str = "choose with -backend etcdv2 or -backend etcdv3";
+const REMEDY: &str = "choose with -backend etcdv2 or -backend etcdv3, or, for etcdctl \
+                      template, set ETCDCTL_API to 2 or 3";
 
 impl Reading<'_> {
     /// Checks that the keys that were read are the right ones for `needs`, and all of them.
