@@ -6,12 +6,13 @@ mod v2store;
 
 use std::path::{Path, PathBuf};
 
-use cli::{Call, Command, Flag, Kind, Stop, TlsFlags, connection_hint, escape, print};
+use cli::{Call, Command, Flag, Kind, Stop, escape, print};
 use etch_client::{Client, Config, User};
 use membership::{ClusterVersion, Release};
 use tls::ClientSettings;
 
 use self::facts::Facts;
+use crate::advice::connection_hint;
 use crate::local_member::runtime;
 
 /// Exit code if the check found obstacles.
@@ -67,9 +68,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         Facts::of_directory(path, call.flags.text("wal-dir").map(Path::new))
     };
     let facts = facts.map_err(|error| {
-        let text = format!("{error:#}");
-        let hint = connection_hint(&text, TlsFlags::V3).filter(|_| is_cluster);
-        Stop::error(FAILED, text).with_hints(hint)
+        Stop::error(FAILED, format!("{error:#}")).with_hints(connection_hint(&error))
     })?;
     let findings = findings::of(&facts, target);
     let to = target.go_minor().map_or("etch".to_owned(), |it| format!("etcd {}", short(it)));

@@ -7,6 +7,7 @@
 //! Invariants: results go to standard output, everything else to standard error.
 //! Source:     Go's etcdctl; docs/guides/v2-and-v3.md.
 
+mod advice;
 mod archive;
 mod backup_command;
 mod check;

@@ -26,7 +26,7 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
-use cli::{Call, Command, Stop, TlsFlags, connection_hint, hint, note, print};
+use cli::{Call, Command, Stop, hint, note, print};
 use etch_client::Reason;
 
 use self::arguments::{Arguments, FLAGS};
@@ -54,8 +54,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     print(&report)?;
     done.map_err(|error| {
         let text = format!("{error:#}");
-        let hint =
-            arguments.data_dir.is_none().then(|| connection_hint(&text, TlsFlags::V3)).flatten();
+        let hint = crate::advice::connection_hint(&error);
         let refusal = error.chain().find_map(|cause| cause.downcast_ref::<TargetError>()?.reason);
         let remedy = match refusal {
             Some(Reason::NoLogin) => Some(

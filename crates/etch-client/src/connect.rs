@@ -17,7 +17,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use gonet::{Address, DialError};
+use gonet::{Address, DialError, Fault};
 use http::Uri;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
@@ -73,7 +73,7 @@ impl Dialer {
             let io = Box::new(self.tcp(host, port).await?);
             return self.finish(io, host, is_tls, false).await;
         };
-        let hop = hop.map_err(|text| Failure::Dial(text.clone()))?;
+        let hop = hop.map_err(|text| Failure::Dial(Fault::Other.saying(text)))?;
         let mut io = self.tcp(&hop.host, hop.port).await?;
         // A proxy can forward HTTP/1.1 requests itself. For TLS and HTTP/2 it has to forward bytes through a tunnel.
         let needs_tunnel = is_tls || self.is_http2;
@@ -86,7 +86,9 @@ impl Dialer {
     async fn tcp(&self, host: &str, port: u16) -> Result<TcpStream, Failure> {
         let dialer = gonet::Dialer { timeout: Some(self.timeout), local: None };
         let stream = dialer.connect(&address(host, port)).await.map_err(|error| match error {
-            DialError::Lookup(error) => Failure::Dial(format!("dial tcp: {error}")),
+            DialError::Lookup(error) => {
+                Failure::Dial(Fault::Name.saying(format!("dial tcp: {error}")))
+            }
             DialError::Connect { address, error } => {
                 network_text::dial("tcp", &address.to_string(), &error)
             }
@@ -124,7 +126,7 @@ impl Dialer {
 
 /// Returns the address of a host that is spelled as in a URL.
 fn address(host: &str, port: u16) -> Address {
-    Address { host: gonet::host_of_url(host), port }
+    Address { host: gourl::Url::split(host).hostname(), port }
 }
 
 /// Disables Nagle's algorithm, because requests are small and wait for their answers. Enables keepalive, because a
@@ -157,7 +159,8 @@ async fn tunnel(io: &mut TcpStream, hop: &Hop, host: &str, port: u16) -> Result<
     if status == "200" {
         return Ok(());
     }
-    Err(Failure::Dial(format!("proxyconnect tcp: {}", reply.lines().next().unwrap_or_default())))
+    let line = reply.lines().next().unwrap_or_default();
+    Err(Failure::Dial(Fault::Proxy.saying(format!("proxyconnect tcp: {line}"))))
 }
 
 /// A stream of bytes in both directions.

@@ -1,23 +1,25 @@
 //! The failures of a single endpoint, with the messages of Go's client.
 
+use gonet::{Cause, Fault};
+
 /// The reason why an endpoint gave no usable response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// No connection could be opened. The request was not sent.
     #[error("{0}")]
-    Dial(String),
+    Dial(Cause),
     /// The TLS handshake failed. The request was not sent.
     #[error("{0}")]
-    Tls(String),
+    Tls(Cause),
     /// The URLs of a member lead to other servers. The request was not sent.
     #[error("{0}")]
-    WrongMember(String),
+    WrongMember(Cause),
     /// The connection was reset.
     #[error("{0}")]
-    Reset(String),
+    Reset(Cause),
     /// The connection was closed, or the response is not valid HTTP.
     #[error("{0}")]
-    Broken(String),
+    Broken(Cause),
     /// The endpoint did not begin to respond in time.
     #[error("client: endpoint {0} exceeded header timeout")]
     HeaderTimeout(String),
@@ -44,6 +46,19 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// What has gone wrong with the connection.
+    #[must_use]
+    pub fn fault(&self) -> Fault {
+        match self {
+            Self::Dial(it)
+            | Self::Tls(it)
+            | Self::WrongMember(it)
+            | Self::Reset(it)
+            | Self::Broken(it) => it.fault,
+            _ => Fault::Other,
+        }
+    }
+
     /// Whether the request was certainly not executed.
     pub(crate) fn is_unsent(&self) -> bool {
         matches!(self, Self::Dial(_) | Self::Tls(_) | Self::WrongMember(_))

@@ -120,11 +120,9 @@ impl Except {
         if let Ok(address) = text.trim_matches(['[', ']']).parse() {
             return Some(Self::Address(address, None));
         }
-        let (host, port) = match text.rsplit_once(':') {
-            Some((host, port)) => (host, Some(port.parse().ok()?)),
-            None => (text, None),
-        };
-        if let Ok(address) = host.trim_matches(['[', ']']).parse() {
+        let (host, port) = gourl::split_host(text);
+        let port = port.map(str::parse).transpose().ok()?;
+        if let Ok(address) = host.parse() {
             return Some(Self::Address(address, port));
         }
         let domain =

@@ -31,6 +31,7 @@ mod v3;
 pub use credentials::{Credentials, PasswordSource};
 pub use endpoint::{Endpoint, EndpointError};
 pub use failure::Failure;
+pub use gonet::{Cause, Fault};
 pub use http_proxy::HttpProxy;
 pub use reason::Reason;
 #[cfg(feature = "srv")]

@@ -6,20 +6,24 @@
 use std::error::Error as StdError;
 use std::io;
 
-use crate::failure::Failure;
+use crate::{Failure, Fault};
 
 /// The error of a connection that could not be opened, such as `dial tcp 127.0.0.1:2379: connect:
 /// connection refused`.
 pub(crate) fn dial(network: &str, address: &str, error: &io::Error) -> Failure {
-    if error.kind() == io::ErrorKind::TimedOut && error.raw_os_error().is_none() {
-        return Failure::Dial(format!("dial {network} {address}: i/o timeout"));
-    }
-    Failure::Dial(format!("dial {network} {address}: connect: {}", system(error)))
+    let text = match (error.kind(), error.raw_os_error()) {
+        (io::ErrorKind::TimedOut, None) => "i/o timeout".to_owned(),
+        _ => format!("connect: {}", system(error)),
+    };
+    let fault = Fault::of(error);
+    let fault = if network == "unix" && fault != Fault::Refused { Fault::Socket } else { fault };
+    Failure::Dial(fault.saying(format!("dial {network} {address}: {text}")))
 }
 
-/// The error of a request that failed after the connection was opened.
+/// The error of a request that failed after the connection was opened. `closed` is the message for
+/// a connection that ends before the response is complete.
 #[cfg(feature = "v2")]
-pub(crate) fn exchange(endpoint: &str, error: &(dyn StdError + 'static)) -> Failure {
+pub(crate) fn exchange(endpoint: &str, closed: &str, error: &(dyn StdError + 'static)) -> Failure {
     let mut cause = Some(error);
     while let Some(error) = cause {
         if let Some(failure) = error.downcast_ref::<Failure>() {
@@ -27,29 +31,29 @@ pub(crate) fn exchange(endpoint: &str, error: &(dyn StdError + 'static)) -> Fail
         }
         if let Some(error) = error.downcast_ref::<hyper::Error>() {
             if error.is_incomplete_message() {
-                return Failure::Broken("EOF".to_owned());
+                return Failure::Broken(Fault::Closed.saying(closed));
             }
             if error.is_parse() {
-                return Failure::Broken(
-                    "net/http: HTTP/1.x transport connection broken: malformed HTTP response"
-                        .into(),
-                );
+                return Failure::Broken(Fault::Closed.saying(
+                    "net/http: HTTP/1.x transport connection broken: malformed HTTP response",
+                ));
             }
         }
         if let Some(error) = error.downcast_ref::<io::Error>() {
             if error.kind() == io::ErrorKind::UnexpectedEof {
-                return Failure::Broken("unexpected EOF".to_owned());
+                return Failure::Broken(Fault::Closed.saying("unexpected EOF"));
             }
             #[cfg(feature = "tls")]
             if error.kind() == io::ErrorKind::InvalidData {
                 // With TLS 1.3, the server refuses a client's certificate only after the handshake.
-                return Failure::Broken(tls::words(error));
+                return Failure::Broken(tls::cause(error));
             }
-            return Failure::Reset(format!("read tcp {endpoint}: read: {}", system(error)));
+            let text = format!("read tcp {endpoint}: read: {}", system(error));
+            return Failure::Reset(Fault::of(error).saying(text));
         }
         cause = error.source();
     }
-    Failure::Broken(error.to_string())
+    Failure::Broken(Fault::Other.saying(error.to_string()))
 }
 
 /// The text of a system error without its number, in lower case: `connection refused`, not

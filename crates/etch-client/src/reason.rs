@@ -59,6 +59,12 @@ reasons! {
     InvalidToken = ["etcdserver: invalid auth token"];
     /// A user or role has changed since the token was issued or checked.
     OutdatedToken = ["etcdserver: revision of auth store is old"];
+    /// Snapshots and changes of the members also need a root of v2.
+    NeedsV2Root = ["etcdserver: permission denied: v2 auth is on"];
+    /// v3 auth has closed the v2 API to this user.
+    V2Closed = ["v3 auth is on: "];
+    /// The cluster's version, or one of its members, does not allow v2 writes.
+    NoV2Writes = ["v2 writes are refused", "v2 writes need"];
     /// The user lacks a permission.
     PermissionDenied = ["etcdserver: permission denied"];
     /// The request needs auth to be enabled.

@@ -14,4 +14,4 @@ mod parts;
 mod tests;
 
 pub use endpoint::{EndpointUrl, Scheme, UrlError};
-pub use parts::{Url, without_password};
+pub use parts::{Url, split_host, without_password};

@@ -118,15 +118,13 @@ impl<'a> Url<'a> {
     /// Returns the host without port and brackets. The `%25` before a zone is unescaped (RFC 6874).
     #[must_use]
     pub fn hostname(&self) -> String {
-        let (name, _) = split_port(self.host);
-        let inside = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
-        inside.unwrap_or(name).replace("%25", "%")
+        split_host(self.host).0.replace("%25", "%")
     }
 
     /// Returns what follows the host's colon, which may be nothing.
     #[must_use]
     pub fn port(&self) -> Option<&'a str> {
-        split_port(self.host).1
+        split_host(self.host).1
     }
 
     /// Returns the port, or `default` if there is none. Returns `None` for an invalid port.
@@ -166,11 +164,14 @@ fn is_scheme(text: &str) -> bool {
         && text.chars().all(|it| it.is_ascii_alphanumeric() || "+-.".contains(it))
 }
 
-fn split_port(host: &str) -> (&str, Option<&str>) {
-    match host.rsplit_once(':') {
+/// Splits `host:port` or `host`, and removes the brackets of an IPv6 address. Checks nothing.
+#[must_use]
+pub fn split_host(text: &str) -> (&str, Option<&str>) {
+    let (name, port) = match text.rsplit_once(':') {
         Some((name, port)) if !port.contains(']') => (name, Some(port)),
-        _ => (host, None),
-    }
+        _ => (text, None),
+    };
+    (name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name), port)
 }
 
 fn check_host(host: &str) -> Result<(), String> {

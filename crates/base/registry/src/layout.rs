@@ -230,9 +230,8 @@ fn metadata(json: &Value) -> BTreeMap<String, String> {
 }
 
 fn of_endpoint(text: &str) -> Option<Record> {
-    let (host, port) = text.rsplit_once(':')?;
-    let host = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(host);
-    Some(Record { host: host.to_owned(), port: port.parse().ok()?, ..Record::default() })
+    let (host, port) = gourl::split_host(text);
+    Some(Record { host: host.to_owned(), port: port?.parse().ok()?, ..Record::default() })
 }
 
 fn of_url(url: &str) -> Option<Record> {

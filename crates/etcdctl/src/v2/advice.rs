@@ -47,9 +47,7 @@ fn of_error(error: &Error) -> [Option<String>; 2] {
         _ => None,
     };
 
-    // A refusal may end with a key, which can contain any text.
-    let is_refusal = matches!(error, Error::Key(_) | Error::Refused(_));
-    let connection = connection_hint(&error.to_string(), TlsFlags::V2).filter(|_| !is_refusal);
+    let connection = connection_hint(error.fault(), TlsFlags::V2);
     [connection, known.map(str::to_owned).or_else(|| of_reason(error.reason()?))]
 }
 

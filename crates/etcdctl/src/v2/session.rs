@@ -189,9 +189,7 @@ impl Call {
         config.trace =
             self.globals.is("debug").then_some(|line| note(&format!("cURL Command: {line}")));
         Client::new(config).map_err(|error| match error {
-            Error::Tls(_) => Stop::plain(error).with_hint(
-                "--ca-file and --cert-file must be PEM files with certificates; --key-file must hold the key of --cert-file",
-            ),
+            Error::Tls(_) => Stop::plain(&error).caused_by(error),
             _ => super::stop::refused(error),
         })
     }

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use cli::{Fault, Stop, TlsFlags, connection_fault, connection_hint, hint};
-use etch_client::{Client, Code, Condition, Error, Failure, Reason};
+use cli::{Stop, TlsFlags, connection_hint, hint};
+use etch_client::{Client, Code, Condition, Error, Failure, Fault, Reason};
 use futures_util::future::{join, join_all};
 use tokio::time::timeout;
 
@@ -193,9 +193,9 @@ pub(super) async fn diagnose(
                 );
             }
             Condition::Failed(failure) => {
-                let cause = cause(&failure);
-                faults.extend(connection_fault(&cause));
-                if !stop.text().contains(&cause) {
+                let cause = failure.root_cause();
+                faults.push(cause.fault);
+                if !stop.text().contains(&cause.text) {
                     hints.push(format!("{endpoint}: {cause}"));
                 }
                 cures.push(remedy(&failure, TlsFlags::V3));
@@ -243,23 +243,18 @@ fn is_unclear(error: &Error) -> bool {
 pub(super) fn with_outage_hints(client: &Client, flags: TlsFlags) -> Client {
     let endpoints = client.endpoints().join(", ");
     client.with_outage_report(move |error| {
-        hint(&format!("waiting for {endpoints}: {}", cause(error)));
+        hint(&format!("waiting for {endpoints}: {}", error.root_cause()));
         hint(&remedy(error, flags));
     })
 }
 
-fn cause(error: &Error) -> String {
-    error.connection_failure().unwrap_or_else(|| error.to_string())
-}
-
 /// Returns the remedy for a member that cannot be used at all.
 fn remedy(error: &Error, flags: TlsFlags) -> String {
-    let cause = cause(error);
     let otherwise = match error {
         _ if error.is(Reason::NoLeader) => NO_LEADER,
         _ if error.is_passing() => "check the endpoint, and the member's log",
         _ => NO_GRPC,
     };
-    let known = connection_hint(&cause, flags).or_else(|| of_refusal(error));
+    let known = connection_hint(error.fault(), flags).or_else(|| of_refusal(error));
     known.unwrap_or_else(|| otherwise.to_owned())
 }

@@ -17,8 +17,9 @@ pub(super) use waiting::ask_why;
 
 use std::time::{Duration, Instant};
 
-use cli::{Call, Command, Fault, Stop};
+use cli::{Call, Command, Stop};
 use diagnosis::Severity;
+use etch_client::Fault;
 
 use super::advice;
 use super::session::{self, Session};

@@ -45,7 +45,7 @@ impl EachMember {
             let response = match response {
                 Ok(Some(response)) => Ok(response),
                 Ok(None) => Err("it is not etch".to_owned()),
-                Err(error) => Err(error.connection_failure().unwrap_or_else(|| error.to_string())),
+                Err(error) => Err(error.root_cause().text),
             };
             (member.name.clone(), response)
         };

@@ -285,8 +285,8 @@ fn refused(error: Error, batch: &[RequestOp]) -> Stop {
         Some(Request::RequestDeleteRange(delete)) => escape(&delete.key),
         _ => String::new(),
     };
-    let remedy = advice::of_refusal(&error)
-        .or_else(|| cli::connection_hint(&error.to_string(), DESTINATION_TLS));
+    let remedy =
+        advice::of_refusal(&error).or_else(|| cli::connection_hint(error.fault(), DESTINATION_TLS));
     let remedy = remedy
         .map(|remedy| remedy.replace("--user", "--dest-user").replace(", or set ETCDCTL_USER", ""));
     failed(error).with_hint(&format!("the destination failed at key {key}")).with_hints(remedy)

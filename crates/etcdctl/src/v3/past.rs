@@ -275,7 +275,6 @@ fn unread(error: Error) -> Stop {
 }
 
 fn not_etch() -> Stop {
-    Stop::error(FAILED, "no endpoint records the times and authors of changes").with_hint(
-        "only etch 0.3 and later does; select such a member with --endpoints, or use revisions",
-    )
+    Stop::error(FAILED, "no endpoint records the times and authors of changes")
+        .with_hint("only etch does; select such a member with --endpoints, or use revisions")
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cli::{Call, Stop, TlsFlags, connection_hint, note};
-use etch_client::{Client, Config, Error, User};
+use etch_client::{Client, Config, Error, Fault, User};
 use etch_client::{HttpProxy, PasswordSource};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use tls::ClientSettings;
@@ -213,22 +213,15 @@ pub(crate) fn stop(code: i32, error: Error) -> Stop {
         Some(failure) if failure != error.to_string() => {
             stop.after(&format!("no member could be reached: {failure}\n"))
         }
-        Some(failure) => stop.with_hints(connection_hint(&failure, TlsFlags::V3)),
+        Some(_) => stop.with_hints(connection_hint(error.fault(), TlsFlags::V3)),
         None => stop,
     }
 }
 
 /// Makes the error for endpoints or TLS files with which no client can be created.
 pub(crate) fn unusable(code: i32, error: &Error, flags: TlsFlags) -> Stop {
-    let TlsFlags { ca, cert, key } = flags;
-    let hint = connection_hint(&error.to_string(), flags).unwrap_or_else(|| match error {
-        Error::Tls(_) => format!(
-            "{ca} and {cert} must be PEM files with certificates; {key} must hold the key of {cert}"
-        ),
-        _ => "write endpoints as http://HOST:2379 or https://HOST:2379, separated by commas"
-            .to_owned(),
-    });
-    Stop::error(code, error).with_hint(&hint)
+    let fault = if matches!(error, Error::NoEndpoints) { Fault::Endpoint } else { error.fault() };
+    Stop::error(code, error).with_hints(connection_hint(fault, flags))
 }
 
 /// Creates the settings of the client from the flags of the program.

@@ -75,9 +75,7 @@ impl Facts {
     pub(super) async fn of_cluster(client: &Client) -> Result<Self> {
         let client = client.with_time_limit(Some(TIMEOUT));
         let listed = client.cluster_members(false).await;
-        let listed =
-            listed.map_err(|it| anyhow!(it.connection_failure().unwrap_or(it.to_string())));
-        let members = listed.context("list the members")?;
+        let members = listed.map_err(|error| error.root_cause()).context("list the members")?;
 
         let mut facts = Self::default();
         for member in &members {

@@ -1,7 +1,7 @@
 //! Refuses TLS endpoints in a build without the feature `tls`.
 
 use super::{Dialer, Io, Stream};
-use crate::{Endpoint, Failure};
+use crate::{Endpoint, Failure, Fault};
 
 const NO_TLS: &str = "TLS endpoints need the feature `tls` of etch-client";
 
@@ -27,6 +27,6 @@ impl Dialer {
     }
 
     pub(super) async fn handshake(&self, _: Box<dyn Io>, _: &str) -> Result<Stream, Failure> {
-        Err(Failure::Tls(NO_TLS.to_owned()))
+        Err(Failure::Tls(Fault::Tls.saying(NO_TLS)))
     }
 }

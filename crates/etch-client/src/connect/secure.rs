@@ -8,7 +8,7 @@ use tls::{Alpn, ClientSettings, Pem};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 use super::{Dialer, Io, PREFACE, Stream, address};
-use crate::{Endpoint, Failure};
+use crate::{Endpoint, Failure, Fault};
 
 /// How long to wait for a server's first bytes after the preface. Some proxies send none before the client's settings.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -72,9 +72,9 @@ impl Dialer {
     }
 
     pub(super) async fn handshake(&self, io: Box<dyn Io>, host: &str) -> Result<Stream, Failure> {
-        let connector = self.connector().map_err(Failure::Tls)?;
+        let connector = self.connector().map_err(|it| Failure::Tls(Fault::TlsFiles.saying(it)))?;
         let server = address(host, 0);
-        let failed = |error: io::Error| Failure::Tls(tls::words(&error));
+        let failed = |error: io::Error| Failure::Tls(tls::cause(&error));
         let stream =
             self.in_time(connector.connect(server.server_name(), io)).await.map_err(failed)?;
         if self.is_http2 {

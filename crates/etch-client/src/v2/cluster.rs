@@ -19,6 +19,7 @@ use tls::ClientSettings;
 
 use super::error::{Error, Unavailable};
 use super::exchange::{Ask, Exchange, Reply};
+use crate::Reason;
 use crate::connect::{Connector, Dialer, Tls};
 use crate::debug::debug_only;
 use crate::endpoint::Endpoint;
@@ -252,7 +253,7 @@ fn server_error(endpoint: &Endpoint, reply: &Reply) -> Failure {
     let super::error::KeyError { cause, message, .. } =
         serde_json::from_slice(&reply.body).unwrap_or_default();
     let is_refusal =
-        |text: &String| text.starts_with("v2 writes") || text.contains("too many requests");
+        |text: &String| matches!(Reason::of(text), Some(Reason::NoV2Writes | Reason::Overloaded));
     if let Some(reason) = [cause, message].into_iter().find(is_refusal) {
         return Failure::Server { endpoint: endpoint.to_string(), reason };
     }

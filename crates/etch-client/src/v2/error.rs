@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::{Failure, Reason};
+use crate::{Failure, Fault, Reason};
 
 /// The code for a missing permission. The causes of lower codes are keys, which may contain any text.
 const UNAUTHORIZED: u16 = 110;
@@ -67,6 +67,20 @@ impl Error {
             | Self::EmptyBody
             | Self::Tls(_)
             | Self::Endpoint(_) => false,
+        }
+    }
+
+    /// What has gone wrong with the connections.
+    #[must_use]
+    pub fn fault(&self) -> Fault {
+        match self {
+            Self::Unavailable(all) => {
+                all.0.iter().map(Failure::fault).min().unwrap_or(Fault::Other)
+            }
+            Self::Failed(failure) => failure.fault(),
+            Self::Endpoint(_) => Fault::Endpoint,
+            Self::Tls(_) => Fault::TlsFiles,
+            _ => Fault::Other,
         }
     }
 
@@ -148,7 +162,9 @@ mod tests {
 
     #[test]
     fn error_messages_match_the_go_client() {
-        let refused = Failure::Dial("dial tcp 127.0.0.1:1: connect: connection refused".to_owned());
+        let refused = Failure::Dial(
+            Fault::Refused.saying("dial tcp 127.0.0.1:1: connect: connection refused"),
+        );
         let no_leader = Failure::NoLeader("http://b:1".to_owned());
         let error = Unavailable(vec![refused.clone(), no_leader]);
         assert_eq!(

@@ -222,7 +222,8 @@ impl Exchange {
                 .await
                 .map_err(|_| Failure::HeaderTimeout(endpoint.to_string()))?,
         };
-        let head = head.map_err(|error| network_text::exchange(endpoint.host_header(), &error))?;
+        let head =
+            head.map_err(|error| network_text::exchange(endpoint.host_header(), "EOF", &error))?;
         ask.on_head(head.headers());
         let (parts, body) = head.into_parts();
         let body = read(body, endpoint).await?;
@@ -240,14 +241,10 @@ async fn read(body: Incoming, endpoint: &Endpoint) -> Result<Bytes, Failure> {
     let collected = Limited::new(body, REPLY_MAX_BYTES).collect().await;
     let collected = collected.map_err(|error| {
         if error.is::<LengthLimitError>() {
-            return Failure::Broken(format!("response is larger than {REPLY_MAX_BYTES} bytes"));
+            let text = format!("response is larger than {REPLY_MAX_BYTES} bytes");
+            return Failure::Broken(crate::Fault::Other.saying(text));
         }
-        match network_text::exchange(endpoint.host_header(), error.as_ref()) {
-            // The headers of the response had already arrived, so the end of the connection is
-            // unexpected.
-            Failure::Broken(text) if text == "EOF" => Failure::Broken("unexpected EOF".to_owned()),
-            failure => failure,
-        }
+        network_text::exchange(endpoint.host_header(), "unexpected EOF", error.as_ref())
     })?;
     Ok(collected.to_bytes())
 }

@@ -8,7 +8,7 @@ use std::fmt;
 use tonic::{Code, Status};
 
 use super::ErrorKind;
-use crate::{EndpointError, Failure, Reason};
+use crate::{Cause, EndpointError, Failure, Fault, Reason};
 
 /// The reasons with which a member asks for a new auth token.
 pub(super) const TOKEN_REASONS: [Reason; 3] =
@@ -21,6 +21,11 @@ const BROKEN: &str = Reason::Broken.text();
 const STATUS_413: [&str; 2] = ["response with status: 413", "HTTP status code 413"];
 /// What the HTTP/2 library says about bytes that are not HTTP/2.
 const NO_FRAME: &str = "frame with invalid size";
+/// How rustls words an alert. The HTTP/2 library passes on only the text of such an error.
+const ALERTS: [(&str, Fault); 2] = [
+    ("alert: CertificateRequired", Fault::CertificateRequired),
+    ("received fatal alert", Fault::Rejected),
+];
 
 /// The reason why a request failed. Match on [`Error::kind`].
 ///
@@ -96,6 +101,28 @@ impl Error {
             Self::DeadlineExceeded { last } => last.as_ref()?.connection_failure(),
             _ => None,
         }
+    }
+
+    /// What has gone wrong with the connection; after a timeout, with that of the last attempt.
+    #[must_use]
+    pub fn fault(&self) -> Fault {
+        match self {
+            Self::Unsent(failure) => failure.fault(),
+            Self::Refused(status) if self.is(Reason::Broken) => {
+                let alert = ALERTS.iter().find(|(text, _)| status.message().contains(text));
+                alert.map_or(Fault::Closed, |(_, fault)| *fault)
+            }
+            Self::DeadlineExceeded { last: Some(last) } => last.fault(),
+            Self::Endpoint(_) => Fault::Endpoint,
+            Self::Tls(_) => Fault::TlsFiles,
+            _ => Fault::Other,
+        }
+    }
+
+    /// Returns why no member could be reached, or else the error's own message.
+    #[must_use]
+    pub fn root_cause(&self) -> Cause {
+        self.fault().saying(self.connection_failure().unwrap_or_else(|| self.to_string()))
     }
 
     /// Whether the request may succeed at another member, or at the same member a little later. It
@@ -192,7 +219,8 @@ impl From<Status> for Error {
                 return Self::Unsent(failure.clone());
             }
             if is_turned_away(error) {
-                return Self::Unsent(Failure::Dial(format!("the connection is closing: {error}")));
+                let text = format!("the connection is closing: {error}");
+                return Self::Unsent(Failure::Dial(Fault::Other.saying(text)));
             }
             if error.is::<tonic::TimeoutExpired>() {
                 return Self::Refused(Status::deadline_exceeded(error.to_string()));
@@ -272,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_dial_failure_counts_as_unsent_and_transient() {
-        let failure = Failure::Dial("dial tcp 127.0.0.1:1: connect: connection refused".into());
+        let failure = Failure::Dial(Fault::Refused.saying("connection refused"));
         let error = Error::from(Status::from_error(Box::new(failure.clone())));
         assert!(error.is_unsent() && error.is_passing());
         assert_eq!(error.connection_failure(), Some(failure.to_string()));

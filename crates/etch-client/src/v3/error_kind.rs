@@ -83,7 +83,7 @@ fn by_reason(reason: Reason) -> Option<ErrorKind> {
         Reason::NoLogin | Reason::WrongPassword | Reason::InvalidToken | Reason::OutdatedToken => {
             ErrorKind::Unauthenticated
         }
-        Reason::PermissionDenied => ErrorKind::PermissionDenied,
+        Reason::PermissionDenied | Reason::NeedsV2Root => ErrorKind::PermissionDenied,
         Reason::AuthDisabled => ErrorKind::AuthDisabled,
         Reason::UserNotFound | Reason::RoleNotFound | Reason::KeyNotFound => ErrorKind::NotFound,
         Reason::UserExists

@@ -5,13 +5,12 @@
 use proto::etch::{FindRequest, SummaryRequest, SummaryResponse};
 
 use super::ErrorKind;
+use super::browse::FindPages;
 use super::client::Client;
 use super::error::Error;
 
 /// Matches a key or directory whose own name begins with an underscore.
 const HIDDEN: &str = "/_[^/]*/?$";
-/// The most entries that a member puts into a page.
-const PAGE_ENTRIES: i64 = 1000;
 
 /// What a cluster tells about the v2 nodes whose names begin with `_`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,27 +37,26 @@ impl Client {
             return self.check_hidden_names(directory).await;
         };
 
-        let mut request = FindRequest {
+        let request = FindRequest {
             v2: true,
             prefix: directory.to_owned().into(),
-            limit: PAGE_ENTRIES,
             pattern: HIDDEN.to_owned(),
             is_regex: true,
             ..FindRequest::default()
         };
 
-        let mut names = Vec::new();
+        let (mut pages, mut names) = (FindPages::new(client, request), Vec::new());
         loop {
-            let page = client.call_etch("/etch.Browse/Find", request.clone()).await?;
-            let Some(proto::etch::Page { entries, next, .. }) = page else {
-                return Ok(HiddenNames::Unknown);
+            let entries = match pages.next().await {
+                Ok(Some(entries)) => entries,
+                Ok(None) => return Ok(HiddenNames::Listed(names)),
+                Err(error) if error.code() == Some(tonic::Code::Unimplemented) => {
+                    return Ok(HiddenNames::Unknown);
+                }
+                Err(error) => return Err(error),
             };
             let paths = entries.iter().map(|entry| String::from_utf8_lossy(&entry.key));
             names.extend(paths.filter(|path| path != directory).map(|path| path.into_owned()));
-            if next.is_empty() {
-                return Ok(HiddenNames::Listed(names));
-            }
-            request.from = next;
         }
     }
 

@@ -12,8 +12,8 @@ use super::error::Error;
 use super::etcdserverpb::{
     Member, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse,
 };
-use crate::Failure;
 use crate::identity::{self, MemberUrls, Mismatch};
+use crate::{Failure, Fault};
 
 /// How long the addresses of a member's machine are tried alone. They are preferred, because another
 /// URL may belong to a proxy, which does not pass on every kind of request.
@@ -93,13 +93,13 @@ impl Client {
         let leads_elsewhere = mismatches
             .iter()
             .any(|it| matches!(it.1, Mismatch::OtherMember(_) | Mismatch::OtherCluster));
-        let mut reasons = Vec::new();
+        let (mut reasons, mut fault) = (Vec::new(), Fault::Other);
         for (position, mismatch) in mismatches {
             match mismatch {
                 Mismatch::Failed(error) if position < own.len() => return Err(error),
                 Mismatch::Failed(error) => {
-                    let reason = error.connection_failure().unwrap_or_else(|| error.to_string());
-                    reasons.push(format!("{}: {reason}", urls[position]));
+                    fault = fault.min(error.fault());
+                    reasons.push(format!("{}: {}", urls[position], error.root_cause()));
                 }
                 _ => reasons.push(mismatch.describe(&urls[position])),
             }
@@ -108,7 +108,7 @@ impl Client {
             reasons.push("the member advertises no client URL".to_owned());
         }
         let failure = if leads_elsewhere { Failure::WrongMember } else { Failure::Dial };
-        Err(Error::Unsent(failure(reasons.join("; "))))
+        Err(Error::Unsent(failure(fault.saying(reasons.join("; ")))))
     }
 
     /// Whether `member` advertises a client URL that no other of `members` advertises, and that is

@@ -3,18 +3,25 @@
 
 use std::io;
 
+use gonet::{Cause, Fault};
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-use crate::verify::seconds;
+use crate::verify::{label, seconds};
 use crate::x509::{VerifyError, validity_text};
 
 /// Returns the text for a failed handshake or connection.
 #[must_use]
 pub fn words(error: &io::Error) -> String {
+    cause(error).text
+}
+
+/// Like [`words`], with the kind of the failure.
+#[must_use]
+pub fn cause(error: &io::Error) -> Cause {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
         Some(error) => of_tls(error),
-        None if error.kind() == io::ErrorKind::UnexpectedEof => "EOF".to_owned(),
-        None => error.to_string(),
+        None if error.kind() == io::ErrorKind::UnexpectedEof => Fault::Closed.saying("EOF"),
+        None => Fault::of(error).saying(error.to_string()),
     }
 }
 
@@ -33,37 +40,50 @@ pub fn is_hang_up(error: &io::Error) -> bool {
     }
 }
 
-fn of_tls(error: &Error) -> String {
+fn of_tls(error: &Error) -> Cause {
     match error {
         Error::InvalidCertificate(error) => of_certificate(error),
-        Error::AlertReceived(alert) => match of_alert(*alert) {
-            Some(text) => format!("remote error: tls: {text}"),
-            None => format!("remote error: tls: alert({})", u8::from(*alert)),
-        },
-        Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "tls: first record does not look like a TLS handshake".to_owned()
+        Error::AlertReceived(alert) => {
+            let is_required = *alert == AlertDescription::CertificateRequired;
+            let fault = if is_required { Fault::CertificateRequired } else { Fault::Rejected };
+            fault.saying(match of_alert(*alert) {
+                Some(text) => format!("remote error: tls: {text}"),
+                None => format!("remote error: tls: alert({})", u8::from(*alert)),
+            })
         }
-        Error::NoCertificatesPresented => "tls: client didn't provide a certificate".to_owned(),
-        other => format!("tls: {other}"),
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+            Fault::NoTls.saying("tls: first record does not look like a TLS handshake")
+        }
+        Error::NoCertificatesPresented => {
+            Fault::Tls.saying("tls: client didn't provide a certificate")
+        }
+        other => Fault::Tls.saying(format!("tls: {other}")),
     }
 }
 
 /// Undoes the conversion of a [`VerifyError`] into an error of `rustls`.
-fn of_certificate(error: &CertificateError) -> String {
+fn of_certificate(error: &CertificateError) -> Cause {
+    let refused = |text: &str| Fault::Certificate.saying(text);
     match error {
         CertificateError::ExpiredContext { time, not_after: bound }
         | CertificateError::NotValidYetContext { time, not_before: bound } => {
-            validity_text(seconds(*time), seconds(*bound))
+            Fault::Expired.saying(validity_text(seconds(*time), seconds(*bound)))
         }
-        CertificateError::UnknownIssuer => VerifyError::UnknownAuthority.to_string(),
-        CertificateError::InvalidPurpose => VerifyError::Purpose.to_string(),
-        CertificateError::NotValidForNameContext { presented, .. } => presented.concat(),
+        CertificateError::UnknownIssuer => {
+            Fault::UnknownAuthority.saying(VerifyError::UnknownAuthority.to_string())
+        }
+        CertificateError::InvalidPurpose => refused(&VerifyError::Purpose.to_string()),
+        CertificateError::NotValidForNameContext { expected, presented } => {
+            let fault =
+                [Fault::OtherHost, Fault::Expired].into_iter().find(|it| label(*it) == *expected);
+            fault.unwrap_or(Fault::Certificate).saying(presented.concat())
+        }
         CertificateError::BadSignature => {
-            "tls: invalid signature by the certificate's key".to_owned()
+            refused("tls: invalid signature by the certificate's key")
         }
-        CertificateError::NotValidForName => "client certificate authentication failed".to_owned(),
-        CertificateError::Revoked => "transport: certificate revoked".to_owned(),
-        other => format!("x509: {other}"),
+        CertificateError::NotValidForName => refused("client certificate authentication failed"),
+        CertificateError::Revoked => refused("transport: certificate revoked"),
+        other => refused(&format!("x509: {other}")),
     }
 }
 

@@ -30,7 +30,7 @@ pub use client::{
 };
 pub use error::TlsError;
 pub use files::{CertificateEnd, common_name};
-pub use go_messages::{is_hang_up, words};
+pub use go_messages::{cause, is_hang_up, words};
 pub use key_blocks::{certificates_in, pem_blocks};
 pub use pem::Pem;
 pub use reload::{Watched, certificate_expiries, reload_failures};

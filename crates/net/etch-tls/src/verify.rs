@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gonet::Fault;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
@@ -23,6 +24,11 @@ const NAME_NOT_ALLOWED: CertificateError = CertificateError::NotValidForName;
 /// Stands in where `rustls` demands a server name and none applies. It is never sent.
 pub(crate) fn no_name() -> ServerName<'static> {
     ServerName::from(Ipv4Addr::UNSPECIFIED)
+}
+
+/// Encodes a fault as the expected name in an error of `rustls`, which has no other field for it.
+pub(crate) fn label(fault: Fault) -> ServerName<'static> {
+    ServerName::from(Ipv4Addr::from(fault as u32))
 }
 
 pub(crate) fn seconds(time: UnixTime) -> i64 {
@@ -44,7 +50,7 @@ impl From<VerifyError> for Error {
             }
             // No other variant both carries a message and causes Go's alert, `bad certificate`.
             other => CertificateError::NotValidForNameContext {
-                expected: no_name(),
+                expected: label(other.fault()),
                 presented: vec![other.to_string()],
             },
         })

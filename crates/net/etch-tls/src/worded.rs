@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::words;
+use crate::cause;
 
 /// Rewords the errors of reading from a TLS stream. With TLS 1.3, a client learns only by its first
 /// read that the server has refused its certificate.
@@ -21,7 +21,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Worded<S> {
     ) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_read(context, buffer).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-                io::Error::new(error.kind(), words(&error))
+                io::Error::new(error.kind(), cause(&error))
             }
             _ => error,
         })

@@ -60,7 +60,7 @@ impl Address {
     /// # Errors
     /// As [`Address::parse`].
     pub fn parse_authority(text: &str) -> Result<Self, AddressError> {
-        Self::parse(text).map(|it| Self { host: host_of_url(&it.host), ..it })
+        Self::parse(text).map(|it| Self { host: gourl::Url::split(text).hostname(), ..it })
     }
 
     /// Returns the socket address, unless the host is a name. `0.0.0.0` stands for an empty host.
@@ -91,12 +91,6 @@ impl fmt::Display for Address {
         let Self { host, port } = self;
         if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
-}
-
-/// Decodes a URL's host: removes the brackets, and unescapes the `%25` before a zone (RFC 6874).
-#[must_use]
-pub fn host_of_url(host: &str) -> String {
-    host.trim_matches(['[', ']']).replace("%25", "%")
 }
 
 /// Converts `[::ffff:10.0.0.1]:1` to `10.0.0.1:1`. A listener for both families reports its IPv4

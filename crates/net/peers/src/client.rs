@@ -16,8 +16,8 @@ use membership::Member;
 use serde::Deserialize;
 use types::ClusterId;
 
+use crate::Fault;
 use crate::dial::{Connection, Connector, DialError, PeerUrl, PlainConnector, full, read_up_to};
-use crate::failure::Failure;
 use crate::{headers, limits};
 
 pub use types::with_causes;
@@ -37,7 +37,7 @@ pub enum ClientError {
         /// The URL.
         url: String,
         /// The kind of the failure.
-        failure: Failure,
+        failure: Fault,
         /// Why the connection failed.
         reason: String,
     },
@@ -67,21 +67,21 @@ pub enum ClientError {
 impl ClientError {
     /// Returns the kind of the failure.
     #[must_use]
-    pub fn failure(&self) -> Failure {
-        if let Self::Unreachable { failure, .. } = self { *failure } else { Failure::Other }
+    pub fn failure(&self) -> Fault {
+        if let Self::Unreachable { failure, .. } = self { *failure } else { Fault::Other }
     }
 }
 
 /// Why a request got no response.
-pub(crate) struct NoResponse(Failure, String);
+pub(crate) struct NoResponse(Fault, String);
 
 impl NoResponse {
     pub(crate) fn late(timeout: Duration) -> Self {
-        Self(Failure::Timeout, format!("no response within {timeout:?}"))
+        Self(Fault::Timeout, format!("no response within {timeout:?}"))
     }
 
     pub(crate) fn other(reason: impl ToString) -> Self {
-        Self(Failure::Other, reason.to_string())
+        Self(Fault::Other, reason.to_string())
     }
 
     pub(crate) fn at(self, url: &str) -> ClientError {
@@ -91,7 +91,12 @@ impl NoResponse {
 
 impl From<DialError> for NoResponse {
     fn from(error: DialError) -> Self {
-        Self(Failure::of(&error), with_causes(&error))
+        let mut causes = std::iter::successors(std::error::Error::source(&error), |it| it.source());
+        let fault = match error {
+            DialError::Timeout(_) => Fault::Timeout,
+            _ => causes.find_map(|it| it.downcast_ref()).map_or(Fault::Other, Fault::of),
+        };
+        Self(fault, with_causes(&error))
     }
 }
 

@@ -21,7 +21,6 @@ pub mod stats;
 mod activity;
 mod call_pool;
 mod dial;
-mod failure;
 mod headers;
 mod inbound;
 mod lost_host;
@@ -45,7 +44,7 @@ pub use api::{
 };
 pub use call_pool::CallPool;
 pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, set_socket_options};
-pub use failure::Failure;
+pub use gonet::Fault;
 pub use gourl::Scheme;
 pub use recent_warnings::RecentWarnings;
 pub use server::{Handshake, PeerListener};

@@ -106,9 +106,9 @@ fn addresses(items: &[String]) -> Result<Vec<SocketAddr>, String> {
 }
 
 fn address(item: &str) -> Result<SocketAddr, String> {
-    let parsed = match item.rsplit_once(':') {
-        Some(("", port)) => format!("0.0.0.0:{port}").parse(),
-        Some(("localhost", port)) => format!("127.0.0.1:{port}").parse(),
+    let parsed = match gourl::split_host(item) {
+        ("", Some(port)) => format!("0.0.0.0:{port}").parse(),
+        ("localhost", Some(port)) => format!("127.0.0.1:{port}").parse(),
         _ => item.parse::<SocketAddr>(),
     };
     parsed.ok().filter(|address| address.port() != 0).ok_or_else(|| {

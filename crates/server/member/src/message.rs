@@ -336,8 +336,8 @@ pub struct PeerArchive {
     /// The *history* to which the peer appends, that is, which of the archive's sequences of log
     /// entries it continues.
     pub history: Option<archive::HistoryId>,
-    /// The peer's wall clock, in milliseconds since the Unix epoch; `None` for etch 0.3.
-    pub unix_ms: Option<u64>,
+    /// The peer's wall clock, in milliseconds since the Unix epoch.
+    pub unix_ms: u64,
 }
 
 /// The member that a [`Query`] goes to.

@@ -85,7 +85,7 @@ async fn archive_of(handle: &Handle, peer: &Peer) -> Option<PeerArchive> {
     Some(PeerArchive {
         is_failing: progress.is_failing,
         history: archive::HistoryId::parse(&progress.history),
-        unix_ms: status.unix_ms.and_then(|it| it.try_into().ok()),
+        unix_ms: status.unix_ms?.try_into().ok()?,
     })
 }
 

@@ -88,9 +88,15 @@ impl Connector for Dialer {
                 Scheme::Unixs => "localhost".to_owned(),
             };
             let tls = self.tls.get_or_try_init(async || tls::client(&self.settings, Alpn::Http1));
-            let secure =
-                tls.await.map_err(io::Error::other)?.connect(&host, read_ahead(stream)).await;
-            let secure = secure.map_err(|error| io::Error::other(tls::words(&error)))?;
+            let unusable =
+                |error: TlsError| gonet::Fault::TlsFiles.saying(types::with_causes(&error));
+            let secure = tls
+                .await
+                .map_err(unusable)
+                .map_err(io::Error::other)?
+                .connect(&host, read_ahead(stream))
+                .await;
+            let secure = secure.map_err(|error| io::Error::other(tls::cause(&error)))?;
             Ok(match &self.revocations {
                 Some(revocations) => {
                     Box::new(tls::Worded(revocations.until_revoked(secure))) as BoxedIo

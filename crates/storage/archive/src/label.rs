@@ -120,9 +120,8 @@ impl Label {
 
         // Single members on different machines often share a default peer URL. Their client URL is
         // added to tell them apart.
-        let is_default = ["//localhost:2380", "//127.0.0.1:2380", "//0.0.0.0:2380"]
-            .iter()
-            .any(|it| peer_url.ends_with(it));
+        let is_default = ["localhost:2380", "127.0.0.1:2380", "0.0.0.0:2380"]
+            .contains(&gourl::Url::split(peer_url).rest);
         let client_url = if is_default { client_urls.iter().min() } else { None };
         add(add(0, peer_url), client_url.map_or("", String::as_str)).into()
     }

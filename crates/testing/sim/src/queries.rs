@@ -87,7 +87,7 @@ impl World {
                         status.map(|it| PeerArchive {
                             is_failing: it.is_failing,
                             history: it.history,
-                            unix_ms: Some(it.unix_ms),
+                            unix_ms: it.unix_ms,
                         }),
                     ),
                 )

@@ -32,7 +32,7 @@ mod suggest;
 mod table;
 mod time;
 
-pub use advice::{Fault, TlsFlags, connection_fault, connection_hint};
+pub use advice::{TlsFlags, connection_hint};
 pub use call::{Call, Flags};
 pub use completion::{SHELLS, script};
 pub use environment::Leftovers;

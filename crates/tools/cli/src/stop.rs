@@ -8,11 +8,8 @@ use std::sync::Arc;
 use crate::escape::{escape, escape_lines};
 use crate::output::print;
 
-/// Start of a line with a hint.
-const HINT: &str = "hint: ";
-
 pub(crate) fn hint_line(text: &str) -> String {
-    format!("{HINT}{}", escape(text.as_bytes()))
+    format!("hint: {}", escape(text.as_bytes()))
 }
 
 /// The exit code and error message with which a program ends.
@@ -20,6 +17,8 @@ pub(crate) fn hint_line(text: &str) -> String {
 pub struct Stop {
     code: i32,
     text: String,
+    /// The lines of the text that are hints.
+    hints: Vec<String>,
     /// Help text that is printed on standard output.
     help: String,
     /// The errors behind the text, so that nobody has to search it.
@@ -38,7 +37,7 @@ impl Stop {
     /// Exits with this exit code and text. No newline is added.
     #[must_use]
     pub fn new(code: i32, text: impl Into<String>) -> Self {
-        Self { code, text: text.into(), help: String::new(), causes: Vec::new() }
+        Self { code, text: text.into(), hints: Vec::new(), help: String::new(), causes: Vec::new() }
     }
 
     /// Exits with this exit code and without text.
@@ -95,12 +94,13 @@ impl Stop {
     /// because scripts match it.
     #[must_use]
     pub fn with_hint(mut self, text: &str) -> Self {
-        let line = hint_line(text);
-        if !self.text.lines().any(|known| known == line) {
+        let line = hint_line(text) + "\n";
+        if !self.hints.contains(&line) {
             if !self.text.is_empty() && !self.text.ends_with('\n') {
                 self.text.push('\n');
             }
-            self.text.extend([line.as_str(), "\n"]);
+            self.text.push_str(&line);
+            self.hints.push(line);
         }
         self
     }
@@ -114,15 +114,17 @@ impl Stop {
     /// Moves the hints in front of the other lines.
     #[must_use]
     pub fn with_hints_first(self) -> Self {
-        let (hints, others): (Vec<_>, Vec<_>) =
-            self.text.split_inclusive('\n').partition(|line| line.starts_with(HINT));
+        let (hints, others): (Vec<_>, Vec<_>) = self
+            .text
+            .split_inclusive('\n')
+            .partition(|line| self.hints.iter().any(|it| it == line));
         Self { text: [hints, others].concat().concat(), ..self }
     }
 
     /// Whether the text has a hint.
     #[must_use]
     pub fn has_hint(&self) -> bool {
-        self.text.lines().any(|line| line.starts_with(HINT))
+        !self.hints.is_empty()
     }
 
     /// Also prints help on standard output.

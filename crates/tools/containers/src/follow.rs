@@ -109,7 +109,7 @@ fn report(notice: Notice<'_>, say: fn(&str)) {
         }
         Notice::Failing(it, output) => say(&format!("{}: deregistering: {output}", it.id)),
         Notice::Disabled(it, reason) => say(&format!("{}: disabled: {reason}", it.id)),
-        Notice::Trouble(message) => say(message),
+        Notice::Trouble(message, _) => say(message),
     }
 }
 

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use etch_client::Client;
 use etch_client::etcdserverpb::MemberListRequest;
-use gonet::Address;
+use gonet::{Address, Cause, Fault};
 
 use crate::outage::cause;
 
@@ -24,24 +24,28 @@ pub struct OwnAddress {
 /// # Errors
 /// The reason why the address cannot be determined now: no member responds, a name is unknown, or
 /// there is no route.
-pub async fn own_address(client: &Client) -> Result<OwnAddress, String> {
+pub async fn own_address(client: &Client) -> Result<OwnAddress, Cause> {
     if let Some(found) = first_route(client.endpoints()).await? {
         return Ok(found);
     }
     let request = MemberListRequest { linearizable: false };
-    let members = client.member_list(request).await.map_err(|error| cause(&error))?.members;
+    let members = client
+        .member_list(request)
+        .await
+        .map_err(|error| error.fault().saying(cause(&error)))?
+        .members;
     let urls = members.into_iter().flat_map(|member| [member.client_urls, member.peer_urls]);
     let loopback = OwnAddress { ip: Ipv4Addr::LOCALHOST.into(), towards: None };
     Ok(first_route(urls.flatten().collect()).await?.unwrap_or(loopback))
 }
 
 /// Returns `None` if all URLs are on loopback.
-async fn first_route(urls: Vec<String>) -> Result<Option<OwnAddress>, String> {
+async fn first_route(urls: Vec<String>) -> Result<Option<OwnAddress>, Cause> {
     let mut outcome = Ok(None);
     for url in urls {
         let Some(address) = address_of(&url) else { continue };
         let mut targets = address.resolve().await.unwrap_or_else(|error| {
-            outcome = Err(error.to_string());
+            outcome = Err(Fault::Name.saying(error.to_string()));
             Vec::new()
         });
         targets.retain(|target| !is_local(target.ip()));
@@ -51,7 +55,9 @@ async fn first_route(urls: Vec<String>) -> Result<Option<OwnAddress>, String> {
             match source_for(target) {
                 Ok(ip) if is_local(ip) => {}
                 Ok(ip) => return Ok(Some(OwnAddress { ip, towards: Some(url) })),
-                Err(error) => outcome = Err(format!("no route to {url}: {error}")),
+                Err(error) => {
+                    outcome = Err(Fault::of(&error).saying(format!("no route to {url}: {error}")))
+                }
             }
         }
     }

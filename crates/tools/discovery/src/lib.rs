@@ -29,6 +29,7 @@ pub use check::{Check, CheckSettings, CheckSyntaxError};
 pub use entry::{Entry, Store};
 pub use health::{Checks, Thresholds};
 pub use listing::{Change, Follower, Listing, Overview};
+pub use outage::Symptom;
 pub use registrar::{LimitError, RefusedError, Registrar, Timing};
 pub use roster::{Candidate, Notice, Roster};
 pub use which_api::{UnreadV2, V2Holds, Verdict, has_changes, is_refusal, v3_has_keys};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etch_client::{Error, ErrorKind, Reason};
+use etch_client::{Error, ErrorKind, Fault, Reason};
 use tonic::Code;
 
 /// Delay before a request is repeated after an outage.
@@ -30,11 +30,21 @@ pub(crate) fn describe(error: &Error) -> String {
     format!("the cluster is not responding: {cause}")
 }
 
-/// The reason of a refusal; after a timeout, that of the last attempt.
-pub(crate) fn reason(error: &Error) -> Option<Reason> {
-    match error {
-        Error::DeadlineExceeded { last: Some(last) } => last.reason(),
-        _ => error.reason(),
+/// What a message for the user is about, so that a hint can follow it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Symptom {
+    /// The cluster has refused a request.
+    Refusal(Reason),
+    /// No member could be reached.
+    Connection(Fault),
+}
+
+/// The symptom of an error; after a timeout, that of the last attempt.
+pub(crate) fn symptom(error: &Error) -> Option<Symptom> {
+    match (error, error.fault()) {
+        (Error::DeadlineExceeded { last: Some(last) }, _) => symptom(last),
+        (_, Fault::Other) => error.reason().map(Symptom::Refusal),
+        (_, fault) => Some(Symptom::Connection(fault)),
     }
 }
 

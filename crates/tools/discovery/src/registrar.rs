@@ -86,7 +86,7 @@ impl Registrar {
     pub fn start(
         client: &Client,
         timing: Timing,
-        report: impl Fn(&str, Option<etch_client::Reason>) + Send + Sync + 'static,
+        report: impl Fn(&str, Option<crate::Symptom>) + Send + Sync + 'static,
     ) -> Self {
         // The keepers report outages themselves.
         let client = client.with_outage_report(|_| {});

@@ -41,7 +41,7 @@ pub enum Notice<'a> {
     /// The instance is disabled, for this reason.
     Disabled(&'a Instance, &'a str),
     /// Something else is wrong.
-    Trouble(&'a str),
+    Trouble(&'a str, Option<crate::Symptom>),
 }
 
 /// The instances of one process. Dropping it stops their checks, and leaves their entries as they are.
@@ -187,7 +187,7 @@ impl Shared {
         if let Err(error) = self.registrar.set(owner, entries) {
             self.registrar.remove(owner);
             let service = all.first().map_or("", |it| &it.candidate.instance.service);
-            (self.notify)(Notice::Trouble(&format!("{service} is not registered: {error}")));
+            (self.notify)(Notice::Trouble(&format!("{service} is not registered: {error}"), None));
         }
     }
 

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cli::TlsFlags;
-use etch_client::{Client, Config};
+use etch_client::{Cause, Client, Config};
 use parking_lot::Mutex;
 
 use crate::log::Log;
@@ -251,7 +251,7 @@ impl Store {
         let v3 = v3.with_outage_report(move |error| {
             let last = logged_at.lock().replace(Instant::now());
             if last.is_none_or(|last| last.elapsed() > SAME_OUTAGE) {
-                let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
+                let cause = error.root_cause();
                 watch_log.warning(format_args!("Watches are waiting for {endpoints}: {cause}"));
             }
         });
@@ -287,9 +287,10 @@ impl Store {
     }
 }
 
-fn outage(endpoints: &str, cause: &str) -> ReadError {
-    let remedy =
-        cli::connection_hint(cause, TLS_FLAGS).map(|it| format!("; {it}")).unwrap_or_default();
+fn outage(endpoints: &str, cause: &Cause) -> ReadError {
+    let remedy = cli::connection_hint(cause.fault, TLS_FLAGS)
+        .map(|it| format!("; {it}"))
+        .unwrap_or_default();
     ReadError::Outage(format!(
         "No response from {endpoints}, so files are unchanged: {cause}{remedy}"
     ))

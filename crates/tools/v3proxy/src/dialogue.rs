@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etch_client::{Error, Reason};
 use futures_util::future::{OptionFuture, TryFutureExt as _};
 use futures_util::stream::{self, FuturesUnordered, StreamExt as _};
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
-use types::EtcdError;
 
 use crate::calls::Responses;
 use crate::messages::Incoming;
@@ -149,7 +149,7 @@ impl Dialogue {
                 request = self.requests.next() => self.accept(request?),
                 Some(end) = OptionFuture::from(self.call.as_mut().map(Call::next)) => {
                     let has_lost_leader =
-                        end.as_ref().is_err_and(|it| it.message() == EtcdError::NoLeader.text());
+                        end.as_ref().is_err_and(|it| Error::Refused(it.clone()).is(Reason::NoLeader));
                     self.end_call(end.err())?;
 
                     // A client that requires a leader must learn at once that no member has one.

@@ -40,8 +40,10 @@ fn self_signed(flags: &Flags) -> Result<(PathBuf, PathBuf), StartError> {
         .ok_or_else(|| StartError::Setting("invalid self-signed-cert-validity 0".into()))?;
     let directory = path(flags, "data-dir").unwrap_or_default().join("fixtures/proxy");
     let address = flags.string("listen-addr");
-    let host = address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']));
-    let host = host.filter(|it| !it.is_empty()).unwrap_or("localhost");
+    let host = match gourl::split_host(&address) {
+        ("", _) | (_, None) => "localhost",
+        (host, _) => host,
+    };
     Ok(tls::self_signed(&directory, &[host.to_owned()], years)?)
 }
 

@@ -2,7 +2,6 @@
 
 use std::time::SystemTime;
 
-use cli::{Fault, connection_fault};
 use diagnosis::{Follower, Observation, Report, Syncs};
 use etch_client::etcdserverpb::{StatusRequest, StatusResponse};
 use etch_client::proto::etch::{Certificate, MemberState, MembersResponse};
@@ -194,13 +193,10 @@ fn record_failure(member: &mut MemberState, error: &Error) -> Option<Observation
         return Some(Observation { gap: text, ..Observation::default() });
     }
 
-    let failure = match (connection_fault(&text), error.kind()) {
-        (Some(Fault::Refused), _) => "refused",
-        (Some(Fault::Name), _) => "name",
-        (Some(Fault::Tls), _) | (_, ErrorKind::Tls) => "tls",
-        (Some(Fault::Unreachable), _) => "unreachable",
-        (Some(Fault::Timeout), _) | (_, ErrorKind::Timeout) => "timeout",
-        _ => "other",
+    let failure = match error.kind() {
+        ErrorKind::Tls => "tls",
+        ErrorKind::Timeout => "timeout",
+        _ => error.fault().name(),
     };
     failure.clone_into(&mut member.failure);
     member.failure_text = text;
@@ -248,7 +244,7 @@ pub(super) async fn read(client: &Client, path: &str) -> Result<Document, String
 }
 
 pub(super) fn error_text(error: &Error) -> String {
-    error.connection_failure().unwrap_or_else(|| error.to_string())
+    error.root_cause().text
 }
 
 pub(super) fn unix_ms(time: SystemTime) -> i64 {

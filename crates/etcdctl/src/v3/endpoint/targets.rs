@@ -67,7 +67,8 @@ async fn targets_of(client: &Client, member: &Member, members: &[Member]) -> Vec
         Ok(reached) => vec![(reached.endpoints().concat(), Ok(reached))],
         Err(error) => {
             let text = format!("cannot reach member {:x} ({:?}): {error}", member.id, member.name);
-            vec![(first_url.clone(), Err(Error::Unsent(Failure::WrongMember(text))))]
+            let failure = Failure::WrongMember(error.fault().saying(text));
+            vec![(first_url.clone(), Err(Error::Unsent(failure)))]
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{TlsFlags, connection_hint};
-use discovery::{Entry, Notice, Overview, OwnAddress, Registrar, Roster, own_address};
+use discovery::{Entry, Notice, Overview, OwnAddress, Registrar, Roster, Symptom, own_address};
 use etch_client::{Client, Error, Reason, Txn, compare, op};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -45,8 +45,8 @@ impl<'a> Registration<'a> {
         let client = session.client.clone();
         let close_time = session.call.globals.time("command-timeout").unwrap_or_default();
         let service = settings.service.clone();
-        let registrar = Registrar::start(&client, settings.timing, move |text, reason| {
-            trouble(&service, text, reason)
+        let registrar = Registrar::start(&client, settings.timing, move |text, symptom| {
+            trouble(&service, text, symptom)
         });
         Self {
             settings,
@@ -191,7 +191,7 @@ impl<'a> Registration<'a> {
                     trouble(
                         service,
                         &format!("cannot choose an address yet: {why}; trying again"),
-                        None,
+                        Some(Symptom::Connection(why.fault)),
                     );
                 }
                 Err(_) => {}
@@ -217,7 +217,7 @@ fn report(service: &str, notice: Notice<'_>, is_in_service: &watch::Sender<bool>
                 instance.id
             ));
         }
-        Notice::Trouble(message) => trouble(service, message, None),
+        Notice::Trouble(message, symptom) => trouble(service, message, symptom),
     }
 }
 
@@ -226,11 +226,13 @@ pub(super) fn say(service: &str, text: &str) {
     cli::note(&format!("etcdctl: service {service}: {text}"));
 }
 
-fn trouble(service: &str, text: &str, reason: Option<Reason>) {
+fn trouble(service: &str, text: &str, symptom: Option<Symptom>) {
     say(service, text);
-    if let Some(hint) =
-        reason.and_then(advice::of_reason).or_else(|| connection_hint(text, TlsFlags::V3))
-    {
+    let hint = symptom.and_then(|symptom| match symptom {
+        Symptom::Refusal(reason) => advice::of_reason(reason),
+        Symptom::Connection(fault) => connection_hint(fault, TlsFlags::V3),
+    });
+    if let Some(hint) = hint {
         cli::hint(&hint);
     }
 }

@@ -81,11 +81,11 @@ impl NameConstraints {
     }
 
     fn allows_uri(&self, host_and_port: &str) -> bool {
-        let (host, port) = host_and_port.split_once(':').unwrap_or((host_and_port, ""));
-        let is_name = host.parse::<IpAddr>().is_err() && !host.contains(['[', ']']);
+        let (host, _) = gourl::split_host(host_and_port);
+        let is_address = host.parse::<IpAddr>().is_ok() || host_and_port.contains(['[', ']']);
         !host.is_empty()
-            && is_name
-            && !port.contains(':')
+            && !is_address
+            && !host.contains(':')
             && allows_domain(&self.permitted.uri_hosts, &self.excluded.uri_hosts, host)
     }
 

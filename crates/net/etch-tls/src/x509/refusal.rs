@@ -1,6 +1,7 @@
 //! Why a certificate is refused. Where Go has a message for the case, ours begins with it.
 
 use chrono::DateTime;
+use gonet::Fault;
 
 /// The other side chooses the names in its certificate, so only this many characters are shown.
 const SHOWN_CHARACTERS_MAX: usize = 1024;
@@ -67,6 +68,19 @@ pub(crate) enum VerifyError {
     NoNames(String),
     #[error("x509: certificate is valid for {valid}, not {wanted}")]
     OtherHost { valid: String, wanted: String },
+}
+
+impl VerifyError {
+    pub(crate) fn fault(&self) -> Fault {
+        match self {
+            Self::Validity { .. } | Self::ValidityOfCa { .. } => Fault::Expired,
+            Self::OnlyCommonName
+            | Self::NoAddresses(_)
+            | Self::NoNames(_)
+            | Self::OtherHost { .. } => Fault::OtherHost,
+            _ => Fault::Certificate,
+        }
+    }
 }
 
 /// Sanitizes a name from a certificate for a log or a terminal.

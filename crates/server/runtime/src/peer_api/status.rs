@@ -6,7 +6,7 @@ use diagnosis::Report;
 use executor::Priority;
 use http::StatusCode;
 use membership::Member;
-use peers::Failure;
+use peers::Fault;
 use peers::client::{Call, ClientError, ServerVersions};
 use serde::{Deserialize, Serialize};
 use types::{ClusterId, LogIndex};
@@ -114,7 +114,7 @@ impl Handle {
                 }
                 Ok(status) => stranger = stranger.or(Some(status)),
                 Err(error) => {
-                    is_refused &= error.failure() == Failure::Refused;
+                    is_refused &= error.failure() == Fault::Refused;
                     first_error = first_error.or(Some(error));
                 }
             }

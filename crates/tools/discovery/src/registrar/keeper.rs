@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etch_client::Reason;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Timing;
 use super::plan::Plan;
 use super::wanted::Wanted;
+use crate::Symptom;
 use crate::entry::Store;
 
 /// How long requests have to fail before that is reported. An election is over sooner.
@@ -24,7 +24,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(16);
 
-pub(super) type Report = Arc<dyn Fn(&str, Option<Reason>) + Send + Sync>;
+pub(super) type Report = Arc<dyn Fn(&str, Option<Symptom>) + Send + Sync>;
 
 /// A store's progress in applying the caller's changes.
 #[derive(Clone, Default)]
@@ -44,16 +44,10 @@ pub(super) enum Failure {
     KeyRefused(Trouble),
 }
 
-/// A message for the user, and the cluster's reason if it has refused a request.
+/// A message for the user, and what it is about.
 pub(super) struct Trouble {
     pub(super) text: String,
-    pub(super) reason: Option<Reason>,
-}
-
-impl From<String> for Trouble {
-    fn from(text: String) -> Self {
-        Self { text, reason: None }
-    }
+    pub(super) symptom: Option<Symptom>,
 }
 
 pub(super) struct Keeper {
@@ -144,16 +138,16 @@ impl Keeper {
     /// Records a failure that affects all keys, and backs off before the next attempt.
     pub(super) async fn failed(&mut self, failure: Failure) {
         match failure {
-            Failure::Outage(Trouble { text, reason })
+            Failure::Outage(Trouble { text, symptom })
                 if self.responded_at.elapsed() >= UNREPORTED =>
             {
-                self.trouble(&text, reason);
+                self.trouble(&text, symptom);
             }
             Failure::Outage(_) => {}
-            Failure::Refused(Trouble { text, reason })
-            | Failure::KeyRefused(Trouble { text, reason }) => {
+            Failure::Refused(Trouble { text, symptom })
+            | Failure::KeyRefused(Trouble { text, symptom }) => {
                 let text = format!("cannot register: {text}");
-                self.trouble(&text, reason);
+                self.trouble(&text, symptom);
                 self.progress.send_replace(Progress { version: self.version, refusal: Some(text) });
             }
         }
@@ -181,27 +175,27 @@ impl Keeper {
     }
 
     /// Records that the cluster refuses the key. It is tried again with the next renewal.
-    pub(super) fn refused(&mut self, key: &str, Trouble { text, reason }: &Trouble) {
+    pub(super) fn refused(&mut self, key: &str, Trouble { text, symptom }: &Trouble) {
         self.plan.done(key);
         if self.plan.wanted().get(key).is_some_and(|want| !want.is_optional) {
             let text = format!("cannot register {key:?}: {text}");
-            self.trouble(&text, *reason);
+            self.trouble(&text, *symptom);
             self.refused.insert(key.to_owned(), text);
         }
     }
 
     /// Reports an error, unless one was already reported since the store was last up to date.
-    pub(super) fn trouble(&mut self, text: &str, reason: Option<Reason>) {
+    pub(super) fn trouble(&mut self, text: &str, symptom: Option<Symptom>) {
         if !std::mem::replace(&mut self.is_trouble_reported, true) {
-            self.say(&format!("{text}; trying again"), reason);
+            self.say(&format!("{text}; trying again"), symptom);
         }
     }
 
-    fn say(&self, text: &str, reason: Option<Reason>) {
+    fn say(&self, text: &str, symptom: Option<Symptom>) {
         let store = if self.store == Store::V2 { "v2: " } else { "" };
         (self.report)(
             &format!("{store}{}", text.trim_end().replace(char::is_control, " ")),
-            reason,
+            symptom,
         );
     }
 }

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::Timing;
-use super::keeper::{Failure, Keeper};
+use super::keeper::{Failure, Keeper, Trouble};
 use super::plan::{Action, Holder, Plan};
 
 /// Maximum number of concurrent requests. Each needs a connection.
@@ -54,7 +54,7 @@ pub(super) async fn keep(mut keeper: Keeper, client: etch_client::Client) {
             // Most registrars have no v2 entry, and need no second client.
             let outcome = match v2.get_or_insert_with(|| client.v2_as_user()) {
                 Ok(v2) => carry_out(&mut keeper, v2, &mut written, &batch).await,
-                Err(error) => Err(Failure::Refused(error.to_string().into())),
+                Err(error) => Err(failure(error)),
             };
             match outcome {
                 Ok(()) => keeper.responded(),
@@ -106,7 +106,7 @@ async fn carry_out(
                 // The other keys would get the same response.
                 for key in keeper.plan.batch(usize::MAX) {
                     written.remove(&key);
-                    keeper.refused(&key, &NOT_SERVED.to_owned().into());
+                    keeper.refused(&key, &Trouble { text: NOT_SERVED.to_owned(), symptom: None });
                 }
             }
             Err(error) => match failure(&error) {
@@ -209,11 +209,12 @@ impl Visit<'_> {
 }
 
 fn failure(error: &Error) -> Failure {
+    let trouble = |text| Trouble { text, symptom: Some(crate::Symptom::Connection(error.fault())) };
     match error {
-        Error::Key(_) | Error::Refused(_) => Failure::KeyRefused(error.to_string().into()),
+        Error::Key(_) | Error::Refused(_) => Failure::KeyRefused(trouble(error.to_string())),
         Error::Unavailable(_) | Error::Failed(_) | Error::DeadlineExceeded => {
-            Failure::Outage(format!("the cluster is not responding: {error}").into())
+            Failure::Outage(trouble(format!("the cluster is not responding: {error}")))
         }
-        _ => Failure::Refused(error.to_string().into()),
+        _ => Failure::Refused(trouble(error.to_string())),
     }
 }

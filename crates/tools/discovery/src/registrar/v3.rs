@@ -289,7 +289,7 @@ fn is_unchanged(key: &str, mod_revision: i64) -> Compare {
 }
 
 fn failure(error: &Error) -> Failure {
-    let trouble = |text| Trouble { text, reason: crate::outage::reason(error) };
+    let trouble = |text| Trouble { text, symptom: crate::outage::symptom(error) };
     let is_about_keys = error.is_too_large()
         || error.code() == Some(Code::PermissionDenied)
         || error.is(Reason::EmptyKey);

@@ -13,7 +13,7 @@ use super::{Notice, Shared};
 use crate::changes::Changes;
 use crate::check::one_line;
 use crate::listing::Pairs;
-use crate::outage::{PAUSE, describe, is_outage};
+use crate::outage::{PAUSE, describe, is_outage, symptom};
 
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// The backoff after the cluster has rejected the read or the watch.
@@ -40,7 +40,7 @@ pub(super) async fn follow(shared: Weak<Shared>, client: Client, key: String) {
             if let Some(message) =
                 message.filter(|_| reported.replace(is_outage) != Some(is_outage))
             {
-                (shared.notify)(Notice::Trouble(&message));
+                (shared.notify)(Notice::Trouble(&message, symptom(&error).filter(|_| is_outage)));
             }
             if !is_outage {
                 shared.set_disabled(None);

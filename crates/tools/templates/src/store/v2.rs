@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use etch_client::User;
 use etch_client::v2::{Client, Config, Credentials, Error, Get, Keys, Node};
+use etch_client::{Reason, User};
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::watch;
 
@@ -152,12 +152,7 @@ impl V2 {
 
     /// Whether the error means that v2 is not served, at least not to v3 users.
     pub(crate) fn is_closed(error: &Error) -> bool {
-        match error {
-            Error::Key(error) => {
-                error.code == UNAUTHORIZED && error.cause.starts_with("v3 auth is on")
-            }
-            _ => *error == Error::InvalidJson,
-        }
+        *error == Error::InvalidJson || error.reason() == Some(Reason::V2Closed)
     }
 
     /// Whether the user may not read the key.
@@ -205,8 +200,10 @@ impl V2 {
 
     pub(super) fn failure(&self, error: &Error) -> ReadError {
         let cause = Self::cause(error);
-        if matches!(error, Error::Unavailable(all) if !all.0.is_empty()) {
-            return outage(&self.endpoints, &cause);
+        if let Error::Unavailable(all) = error
+            && let Some(first) = all.0.first()
+        {
+            return outage(&self.endpoints, &first.fault().saying(cause));
         }
         ReadError::Refused(format!("Cannot read from v2: {cause}; -backend etcdv3 reads only v3"))
     }

@@ -113,8 +113,7 @@ impl V3 {
         // The timeout can fire in the member or in the client; both get the same message.
         let is_timeout = matches!(error, Error::DeadlineExceeded { .. });
         if error.is_passing() || is_timeout || error.kind() == ErrorKind::Timeout {
-            let cause = error.connection_failure().unwrap_or_else(|| error.to_string());
-            return outage(&self.client.endpoints().join(", "), &cause);
+            return outage(&self.client.endpoints().join(", "), &error.root_cause());
         }
         ReadError::Refused(format!("Cannot read {:?}: {error}", span.key))
     }

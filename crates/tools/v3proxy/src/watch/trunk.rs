@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use etch_client::WatchResponse;
+use etch_client::{Reason, WatchResponse};
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -180,7 +180,7 @@ impl State {
             Update::Response(key, response) if response.canceled => {
                 // All subscribers lose a permission together. But whether a compaction affects one
                 // depends on its own position, so it finds that out on its private stream.
-                if response.cancel_reason.ends_with(types::EtcdError::PermissionDenied.text()) {
+                if response.error().is_some_and(|it| it.is(Reason::PermissionDenied)) {
                     self.publish(key, response);
                 }
                 self.drop_feed(key);

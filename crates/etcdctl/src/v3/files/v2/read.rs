@@ -214,7 +214,7 @@ pub(super) fn failed(error: Error) -> Stop {
         Error::DeadlineExceeded => {
             Some("check the cluster with `etcdctl doctor`, or raise --command-timeout".to_owned())
         }
-        _ => connection_hint(&error.to_string(), TlsFlags::V3),
+        _ => connection_hint(error.fault(), TlsFlags::V3),
     };
     Stop::error(FAILED, error.to_string().trim_end()).with_hints(remedy).caused_by(error)
 }

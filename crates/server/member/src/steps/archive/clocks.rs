@@ -38,9 +38,9 @@ impl Clocks {
         let now = shared.clock.now();
         if let Some(responses) = self.poll.as_mut().and_then(Round::take_responses) {
             self.poll = None;
-            // A peer that has not responded is left out, and so is etch 0.3, which reports no time.
+            // A peer that has not responded is left out.
             let times = Vec::from_iter(
-                responses.iter().filter_map(|(id, response)| Some((*id, (*response)?.unix_ms?))),
+                responses.iter().filter_map(|(id, response)| Some((*id, (*response)?.unix_ms))),
             );
 
             // If this step was busy, for example with a slow upload, the responses are old. Their
