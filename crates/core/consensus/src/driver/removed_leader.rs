@@ -111,9 +111,9 @@ impl Driver {
             return;
         }
 
-        // The proposal gets this member's ID as its sender. The original sender may be the new
-        // leader, and a member that runs an earlier release of etch refuses a proposal with its own
-        // ID as the sender.
+        // The proposal gets this member's ID as its sender. The original sender may have been
+        // removed meanwhile. Go's etcd would then respond with status 403, which tells this member
+        // that it was removed itself.
         proposal.from = self.id.0;
         if self.is_between_leaders() {
             self.held_proposals.push(proposal);
