@@ -6,6 +6,8 @@ pub const SPACE: &str = "/2";
 pub const USERS: &str = "/2/users";
 /// The directory of roles.
 pub const ROLES: &str = "/2/roles";
+/// The directory in which etch records the roots that have the same password in v3.
+pub const SHARED_ROOTS: &str = "/2/sharedRoots";
 /// The file that tells whether auth is enabled.
 pub const ENABLED: &str = "/2/enabled";
 

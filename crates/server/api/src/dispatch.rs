@@ -22,7 +22,7 @@ use crate::passwords::{self, Passwords};
 use crate::services::browse::Browsing;
 use crate::services::load::{Load, count_call, count_messages, load_counter};
 use crate::services::snapshot::SnapshotSlots;
-use crate::shared_roots::SharedRoots;
+use crate::shared_roots::RootFromFile;
 use crate::subjects::{Subject, Subjects};
 use crate::tokens::TokenIssuer;
 use crate::v2_admission::require_highest_root;
@@ -61,7 +61,7 @@ pub struct Api {
     pub(crate) handle: Handle,
     pub(crate) options: Options,
     pub(crate) passwords: Passwords,
-    pub(crate) shared_roots: SharedRoots,
+    pub(crate) root_from_file: RootFromFile,
     pub(crate) snapshots: SnapshotSlots,
     pub(crate) browsing: Browsing,
     /// Traffic counters for `etcdctl top`.
@@ -109,7 +109,7 @@ impl Api {
             handle,
             options,
             passwords,
-            shared_roots: SharedRoots::default(),
+            root_from_file: RootFromFile::default(),
             snapshots,
             browsing,
             load,

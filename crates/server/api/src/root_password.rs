@@ -51,7 +51,7 @@ impl Api {
         let text = String::from_utf8_lossy(&hash).into_owned();
         let is_right = self.passwords.check(None, auth::ROOT, Some(text), password.into()).await?;
         if is_right {
-            self.shared_roots.trust_file(hash);
+            self.root_from_file.set(hash);
         }
         Ok(is_right)
     }

@@ -4,97 +4,108 @@
 //! enable auth, also through a Go member. So v3 auth must have been on first, or the user's
 //! password must be one that such a client cannot know.
 //!
-//! Owns:       what this member has learned about the passwords that it has seen.
+//! Owns:       the directory [`SHARED_ROOTS`] of the v2 store.
 //! Invariants: a finding holds only while the stored hashes are those that were compared.
 //! Source:     docs/decisions/0045-v3-auth.md.
-
-use std::collections::BTreeMap;
 
 use apply::Machine;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proto::stamp::Author;
+use proto::v2_request::V2Request;
 use types::EtcdError;
 use v2auth::User;
+use v2auth::paths::{SHARED_ROOTS, entry};
 
 use crate::call::Call;
 use crate::v2_users;
 
-/// Tokens carry no password, so the comparisons made at a login are remembered.
+/// The v3 hash that `--root-password-file` has matched on this member.
 #[derive(Default)]
-pub(crate) struct SharedRoots {
-    /// The v3 hash that `--root-password-file` has matched.
-    from_file: Mutex<Option<Bytes>>,
-    /// By user name. Only v2's roots get an entry.
-    comparisons: Mutex<BTreeMap<String, Comparison>>,
-}
+pub(crate) struct RootFromFile(Mutex<Option<Bytes>>);
 
-struct Comparison {
-    v3_hash: Bytes,
-    v2_hash: String,
-    is_same_password: bool,
-}
-
-impl SharedRoots {
-    /// Records that the operator has given this member the password with this hash.
-    pub(crate) fn trust_file(&self, v3_hash: Bytes) {
-        *self.from_file.lock() = Some(v3_hash);
-    }
-
-    /// Returns `None` if these two hashes have not been compared.
-    fn is_same_password(&self, user: &User, v3_hash: &Bytes) -> Option<bool> {
-        let comparisons = self.comparisons.lock();
-        let known = comparisons.get(&user.name)?;
-        (known.v3_hash == v3_hash && known.v2_hash == user.hash).then_some(known.is_same_password)
+impl RootFromFile {
+    pub(crate) fn set(&self, v3_hash: Bytes) {
+        *self.0.lock() = Some(v3_hash);
     }
 }
 
-/// Compares a password that has matched `v3_hash` with that of v2's root of the same name.
+/// The file in the v2 store which says that a v2 root's two hashes are of the same password.
+struct Record {
+    user: User,
+    path: String,
+    content: String,
+}
+
+impl Record {
+    /// Returns `None` unless v2 has a root with this name.
+    async fn of(call: &Call, name: &str, v3_hash: &Bytes) -> Option<Self> {
+        let user = v2_users::user(call.handle(), name).await.ok()?.filter(User::is_root)?;
+        let content = format!("{} {}", user.hash, String::from_utf8_lossy(v3_hash));
+        Some(Self { user, path: entry(SHARED_ROOTS, name)?, content })
+    }
+
+    async fn is_stored(&self, call: &Call) -> bool {
+        let file = v2_users::file(call.handle(), &self.path).await;
+        file.is_ok_and(|file| file.is_some_and(|file| *file.content == self.content))
+    }
+}
+
+/// Compares a password that has matched `v3_hash` with that of v2's root of the same name. A match
+/// is stored, because a token carries no password, and its client may use any member.
 pub(crate) async fn compare(
     call: &Call,
     name: &str,
     password: &[u8],
     v3_hash: &Bytes,
 ) -> Result<(), EtcdError> {
-    let roots = &call.api.shared_roots;
-    let Some(user) = v2_root(call, name).await else { return Ok(()) };
-    if roots.is_same_password(&user, v3_hash).is_some() {
+    let handle = call.handle();
+    if are_all_roots_shared(call).await {
+        return Ok(());
+    }
+
+    // etcd 3.6 and later cannot apply a v2 write.
+    let has_v2 = handle.membership().version.is_none_or(|version| version.has_v2());
+    if !has_v2 || handle.member_without_v2().is_some() {
+        return Ok(());
+    }
+
+    let Some(record) = Record::of(call, name, v3_hash).await else { return Ok(()) };
+    if record.is_stored(call).await {
         return Ok(());
     }
 
     let client = call.caller.address.map(|address| address.ip());
-    let check = call.api.passwords.check(client, name, Some(user.hash.clone()), password.to_vec());
-    let is_same_password = check.await?;
-    let comparison = Comparison { v3_hash: v3_hash.clone(), v2_hash: user.hash, is_same_password };
-    roots.comparisons.lock().insert(user.name, comparison);
+    if call.api.passwords.check(client, name, Some(record.user.hash), password.to_vec()).await? {
+        let method = "PUT".to_owned();
+        let put =
+            V2Request { method, path: record.path, val: record.content, ..V2Request::default() };
+
+        // The login is valid in v3 even if this write fails, and the next login repeats it.
+        drop(handle.propose_v2(put, &Author::default()).await);
+    }
     Ok(())
 }
 
 /// Whether v2 accepts the call's user as root. That user must have v3's role `root`.
 pub(crate) async fn is_root_in_v2(call: &Call) -> bool {
-    // Without v2 auth there is nothing to gain.
-    if !call.handle().is_v2_auth_on() {
-        return true;
-    }
-
-    // The v3 root had all v2 keys before v2 auth was enabled.
-    if call.handle().with_machine(Machine::is_v3_auth_first).await {
+    if are_all_roots_shared(call).await {
         return true;
     }
 
     let Some(name) = call.checks.user().map(|user| &*user.name) else { return false };
     let Some(password) = call.handle().password(name) else { return false };
-    let roots = &call.api.shared_roots;
-    if name == auth::ROOT && roots.from_file.lock().as_ref() == Some(&password.hash) {
+    if name == auth::ROOT && call.api.root_from_file.0.lock().as_ref() == Some(&password.hash) {
         return true;
     }
 
-    let user = v2_root(call, name).await;
-    user.is_some_and(|user| roots.is_same_password(&user, &password.hash) == Some(true))
+    match Record::of(call, name, &password.hash).await {
+        Some(record) => record.is_stored(call).await,
+        None => false,
+    }
 }
 
-async fn v2_root(call: &Call, name: &str) -> Option<User> {
-    if !call.handle().is_v2_auth_on() {
-        return None;
-    }
-    v2_users::user(call.handle(), name).await.ok().flatten().filter(User::is_root)
+/// Without v2 auth there is nothing to gain. Nor is there for a root that had all v2 keys before.
+async fn are_all_roots_shared(call: &Call) -> bool {
+    !call.handle().is_v2_auth_on() || call.handle().with_machine(Machine::is_v3_auth_first).await
 }

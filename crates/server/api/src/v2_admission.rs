@@ -141,10 +141,14 @@ async fn require_root(call: &mut Call) -> Result<()> {
 /// APIs, and a new member is sent one.
 pub(crate) async fn require_highest_root(call: &mut Call) -> Result<()> {
     call.authorize(|may| may.root()).await?;
-    if !is_root_in_v2(call).await
-        && !v2_users::identify(call).await?.is_some_and(|user| user.is_root())
-    {
-        return Err(Error::new(GrpcCode::PermissionDenied, grpc_text::NEEDS_V2_ROOT));
+    if is_root_in_v2(call).await || v2_users::identify(call).await?.is_some_and(|it| it.is_root()) {
+        return Ok(());
     }
-    Ok(())
+
+    // A first login at another member may have compared the passwords a moment ago.
+    let has_v3_user = call.checks.user().is_some();
+    if has_v3_user && call.handle().linearize().await.is_ok() && is_root_in_v2(call).await {
+        return Ok(());
+    }
+    Err(Error::new(GrpcCode::PermissionDenied, grpc_text::NEEDS_V2_ROOT))
 }

@@ -115,7 +115,8 @@ fn only_the_password_of_the_v2_root_makes_a_v3_root_the_root_of_both() {
     site.ok("etcdctl user add root:mine && etcdctl auth enable");
     assert_eq!(ways_into_v2(server, "root", "mine"), 0);
     assert_eq!(ways_into_v2(server, "early", "pw"), 0);
-    site.fails("etcdctl --user root:mine snapshot save a.db", &["the same password in both APIs"]);
+    let refused = site.fails("etcdctl --user root:mine snapshot save a.db", &["the same password"]);
+    assert!(!refused.stderr.contains("use --user root"), "{refused}");
 
     // The operator takes over. The other user remains a root of v3.
     site.ok("echo other | etcdctl --user root:mine user passwd root --interactive=false");
@@ -150,6 +151,21 @@ fn a_v3_root_from_before_v2_auth_stays_the_root_of_both_until_v3_auth_is_disable
     assert_eq!(ways_into_v2(server, "root", "new"), 0);
     site.restart(|spec| spec);
     assert_eq!(ways_into_v2(server, "root", "new"), 0);
+}
+
+/// Go's client sends its token to any of its endpoints.
+#[test]
+fn the_token_of_a_root_of_both_counts_on_all_members() {
+    let mut site = Operator::start("auth-root-token", 3, &[("bcrypt-cost", "4")]);
+    close_v2(&mut site);
+    site.ok("etcdctl user add root:other && etcdctl auth enable");
+
+    let login = r#"{"name":"root","password":"other"}"#;
+    let token = site.cluster.connect(0).ok("auth/authenticate", login)["token"].clone();
+    for mut client in site.cluster.connect_all() {
+        client.token = token.as_str().map(str::to_owned);
+        assert!(refusal(&client.call("maintenance/snapshot", "{}")).is_none());
+    }
 }
 
 #[test]
