@@ -1,12 +1,20 @@
-{{/* Takes the root context and NetworkPolicies. Not empty if one, other than the chart's, restricts who reaches the members. */}}
+{{/*
+Takes the root context and NetworkPolicies. Not empty if only policies other than the chart's restrict who reaches
+the members. Once the chart's is installed, peers and clients may depend on what it admits.
+*/}}
 {{- define "etch.isIsolated" -}}
 {{- $root := first . -}}
 {{- $labels := merge (include "etch.selector" $root | fromYaml) ($root.Values.podLabels | default dict) -}}
+{{- $isSelected := false -}}
+{{- $isInstalled := false -}}
 {{- range last . -}}
-  {{- if and (ne .metadata.name (include "etch.name" $root)) (has "Ingress" .spec.policyTypes) -}}
-    {{- include "etch.selects" (list (.spec.podSelector | default dict) $labels) -}}
+  {{- if eq .metadata.name (include "etch.name" $root) -}}
+    {{- $isInstalled = true -}}
+  {{- else if has "Ingress" .spec.policyTypes -}}
+    {{- $isSelected = or $isSelected (include "etch.selects" (list (.spec.podSelector | default dict) $labels)) -}}
   {{- end -}}
 {{- end -}}
+{{- if and $isSelected (not $isInstalled) }}true{{ end -}}
 {{- end }}
 
 {{/* Takes a label selector and labels. Not empty if the labels meet all of its requirements. */}}
