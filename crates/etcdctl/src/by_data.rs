@@ -174,18 +174,19 @@ async fn of_watch(client: &Client, call: &Call, key: &[u8]) -> Result<Verdict, E
 /// or with a conflict.
 async fn follow_v2(call: Call, key: &[u8]) -> Result<(), Stop> {
     let Some((client, _)) = session::probe(&call, true).await else { return Ok(()) };
-    let Ok(v2) = client.v2_as_user() else { return Ok(()) };
-    let mut watcher = v2.keys().watch(key, Watch::default());
 
-    let event = loop {
-        match watcher.next().await {
-            Ok(event) if event.node.dir => {}
-            Ok(event) => break event,
-            Err(v2::Error::Unavailable(_)) => tokio::time::sleep(RECONNECT_DELAY).await,
-            Err(error) if error.is_code(HISTORY_CLEARED) => return Err(Stop::error(FAILED, error)),
-            // v2 is not served, at least not to this user.
-            Err(_) => return Ok(()),
+    // A paused member would accept the watch and never respond, so all endpoints get it.
+    let watch = |endpoint: String| Box::pin(first_change(client.only(&endpoint), key));
+    let event = match select_ok(client.endpoints().into_iter().map(watch)).await {
+        Ok((event, _)) => event,
+        Err(error) if error.is_code(HISTORY_CLEARED) => return Err(Stop::error(FAILED, error)),
+        // A change that v2 withholds matters only while v3 is not in use.
+        Err(error) if error.is_code(UNAUTHORIZED) && client.user().is_none() => {
+            let v3_has_keys = v3_has_keys(&client, key).await.map_err(session::failed)?;
+            return if v3_has_keys { Ok(()) } else { Err(conflict(key)) };
         }
+        // v2 is not served, at least not to this user of v3.
+        Err(_) => return Ok(()),
     };
 
     let v3_has_keys = v3_has_keys(&client, key).await.map_err(session::failed)?;
@@ -195,6 +196,18 @@ async fn follow_v2(call: Call, key: &[u8]) -> Result<(), Stop> {
     note_v2();
     print(&crate::v2::format::response(&event, "simple"))?;
     std::process::exit(0)
+}
+
+/// Waits for a change of a v2 key at the only endpoint of `client`.
+async fn first_change(client: Client, key: &[u8]) -> Result<v2::Response, v2::Error> {
+    let mut watcher = client.v2_as_user()?.keys().watch(key, Watch::default());
+    loop {
+        match watcher.next().await {
+            Ok(event) if event.node.dir => {}
+            Err(v2::Error::Unavailable(_)) => tokio::time::sleep(RECONNECT_DELAY).await,
+            outcome => return outcome,
+        }
+    }
 }
 
 /// An API whose auth is on counts as having keys. `client` has no user.
@@ -207,11 +220,20 @@ async fn of_auth(client: &Client, topic: Topic, leans_to_v3: bool) -> Result<Ver
         None => (is_v2_auth_on_in_go(client).await, false),
     };
     if !is_on_in_v2 {
-        return of_rest(client, b"", leans_to_v3 || is_on_in_v3).await;
+        // Keys alone do not select v2 here. A script for Go's etcdctl would then enable v2's auth,
+        // and leave v3 open.
+        let verdict = of_rest(client, b"", leans_to_v3 || is_on_in_v3).await?;
+        let is_v2 = verdict == Verdict::V2 && v2_has_users(client).await;
+        return Ok(if is_v2 { Verdict::V2 } else { Verdict::V3 });
     }
 
     let v2 = if topic == Topic::AuthDisable { V2Holds::OtherAnswer } else { V2Holds::OtherKeys };
     Ok(Verdict::of(is_on_in_v3 || v3_has_keys(client, b"").await?, v2))
+}
+
+async fn v2_has_users(client: &Client) -> bool {
+    let users = first_response(client, Client::v2, async |v2| v2.users().await).await;
+    users.is_ok_and(|users| !users.is_empty())
 }
 
 async fn is_v2_auth_on_in_go(client: &Client) -> bool {

@@ -24,9 +24,6 @@ pub enum EndpointError {
     /// The host is missing or invalid.
     #[error("parse {0:?}: invalid host")]
     Host(String),
-    /// The URL contains a user, a query or a fragment. Credentials are passed in other ways.
-    #[error("endpoint {0:?} must not contain user info, a query or a fragment")]
-    Extra(String),
 }
 
 /// The address of a member or proxy.
@@ -40,7 +37,8 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Parses a URL, or `host:port`, which means http.
+    /// Parses a URL, or `host:port`, which means http. User info, a query and a fragment are
+    /// ignored, as by Go's v3 client, because members may advertise them.
     ///
     /// # Errors
     /// Fails if the string is not a valid address.
@@ -55,9 +53,8 @@ impl Endpoint {
         if scheme.is_unix() {
             return Self::socket(scheme, text, rest);
         }
-        if url.has_extras() {
-            return Err(EndpointError::Extra(text.to_owned()));
-        }
+
+        let text_without_extras = format!("{}://{host}{path}", scheme.as_str());
 
         // As in Go, a port alone means this machine.
         let is_port = host.strip_prefix(':').is_some_and(|port| port.parse::<u16>().is_ok());
@@ -65,9 +62,8 @@ impl Endpoint {
         if host.starts_with(':') || Authority::from_str(host).is_err() {
             return Err(EndpointError::Host(text.to_owned()));
         }
-        let text = format!("{}://{rest}", scheme.as_str());
         let path = crate::escape::path(path.trim_end_matches('/').as_bytes());
-        Ok(Self { scheme, authority: host.to_owned(), path, text })
+        Ok(Self { scheme, authority: host.to_owned(), path, text: text_without_extras })
     }
 
     fn socket(scheme: Scheme, text: &str, path: &str) -> Result<Self, EndpointError> {
@@ -167,8 +163,13 @@ mod tests {
         for text in ["", "http://", "http://:x", "http://a b", "ftp://a:1", "unix://"] {
             assert!(Endpoint::parse(text).is_err(), "{text:?}");
         }
+    }
+
+    #[test]
+    #[cfg(feature = "v2")]
+    fn user_info_a_query_and_a_fragment_are_ignored() {
         for text in ["http://u:p@a:1", "http://a:1?x", "http://a:1/#x"] {
-            assert!(matches!(Endpoint::parse(text), Err(EndpointError::Extra(_))), "{text:?}");
+            assert_eq!(Endpoint::parse(text).unwrap().url("/v2"), "http://a:1/v2", "{text:?}");
         }
     }
 }

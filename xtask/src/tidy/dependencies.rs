@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn dependencies_point_to_the_same_or_a_lower_layer() {
         assert_eq!(count("core/apply", "core/mvcc", false), 0);
-        assert_eq!(count("server/startup", "/client", false), 0);
+        assert_eq!(count("server/startup", "/etch-client", false), 0);
         assert_eq!(count("core/mvcc", "storage/wal", false), 1);
         assert_eq!(count("storage/wal", "testing/simdisk", true), 0);
         assert_eq!(count("storage/wal", "testing/simdisk", false), 1);

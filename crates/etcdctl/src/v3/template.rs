@@ -47,6 +47,9 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
     let mut call = session::with_environment(call)?;
     call.share("password");
+    if ["endpoints", "discovery-srv"].iter().any(|name| call.globals.is_given(name)) {
+        settings.ignore_nodes_of_file();
+    }
     if call.globals.is_given("command-timeout") && !call.flags.is_given("backend-timeout") {
         settings.limit_requests(call.globals.time("command-timeout").unwrap_or_default());
     }

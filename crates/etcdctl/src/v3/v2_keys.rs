@@ -5,19 +5,16 @@
 
 use cli::{Flag, Kind, Stop, escape};
 use discovery::{UnreadV2, V2Holds, Verdict, has_changes, is_refusal, v3_has_keys};
-use etch_client::Client;
 use etch_client::browse::{self, FindRequest, PageEntry};
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::history::ChangesRequest;
+use etch_client::{Client, Code, HiddenNames};
 
 use super::range::Range;
 use super::session::{FAILED, Session, failed};
 use crate::by_data;
 
 pub(super) const V2: Flag = Flag::new(&["v2"], Kind::Switch, "read the keys of the v2 API");
-
-/// The most entries that a member puts into a page.
-const PAGE_ENTRIES: i64 = 1_000;
 
 /// The keys that a command is about.
 #[derive(Clone, Copy)]
@@ -85,7 +82,19 @@ impl Subject<'_> {
         match by_data::read_v2(client, name).await {
             Ok(Some(directory)) if self.is_prefix => {
                 let mut nodes = directory.nodes.iter().flatten();
-                Ok(nodes.any(|node| node.key.as_bytes().starts_with(path)))
+                if nodes.any(|node| node.key.as_bytes().starts_with(path)) {
+                    return Ok(true);
+                }
+
+                // A listing omits the names that begin with an underscore.
+                let hidden = client.v2_hidden_names(&String::from_utf8_lossy(name)).await;
+                Ok(match hidden.map_err(failed)? {
+                    HiddenNames::Listed(all) => {
+                        all.iter().any(|it| it.as_bytes().starts_with(path))
+                    }
+                    HiddenNames::Withheld => name == path,
+                    HiddenNames::Unknown => false,
+                })
             }
             Ok(node) => Ok(node.is_some()),
             Err(failure) => {
@@ -105,17 +114,13 @@ pub(super) async fn is_partly_refused(client: &Client, is_v2: bool, prefix: &[u8
 
 /// Reads v2 keys in pages, in order and without directories. v2 has no revisions, so each page
 /// shows the keys at the time of its request.
-pub(super) struct Pages<'a> {
-    client: &'a Client,
-    /// The request for the next page; `None` after the last one.
-    next: Option<FindRequest>,
-}
+pub(super) struct Pages(browse::FindPages);
 
-impl<'a> Pages<'a> {
+impl Pages {
     /// Reads the keys under `prefix`. `request` says which of them, and whether with their values.
     /// As with a range of v3, the user must be allowed to read them all.
     pub(super) async fn open(
-        client: &'a Client,
+        client: &Client,
         prefix: &[u8],
         request: FindRequest,
     ) -> Result<Self, Stop> {
@@ -127,24 +132,19 @@ impl<'a> Pages<'a> {
             return Err(Stop::error(FAILED, text).with_hint(remedy));
         }
 
-        let request =
-            FindRequest { v2: true, prefix: prefix.into(), limit: PAGE_ENTRIES, ..request };
-        Ok(Self { client, next: Some(request) })
+        Ok(Self(client.find_all(FindRequest { v2: true, prefix: prefix.into(), ..request })))
     }
 
     /// Returns the next page, which may be empty; `None` after the last one.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<PageEntry>>, Stop> {
-        let Some(request) = self.next.take() else { return Ok(None) };
-        let Some(mut page) = self.client.find(request.clone()).await.map_err(failed)? else {
-            let stop = Stop::error(FAILED, "--v2 needs an endpoint that runs etch");
-            return Err(stop.with_hint(
-                "on Go's etcd, `ETCDCTL_API=2 etcdctl ls --recursive` lists the v2 keys",
-            ));
-        };
-        if !page.next.is_empty() {
-            self.next = Some(FindRequest { from: page.next, ..request });
-        }
-        page.entries.retain(|entry| !entry.is_folder);
-        Ok(Some(page.entries))
+        let page = self.0.next().await.map_err(|error| match error.code() {
+            Some(Code::Unimplemented) => {
+                let remedy =
+                    "on Go's etcd, `ETCDCTL_API=2 etcdctl ls --recursive` lists the v2 keys";
+                Stop::error(FAILED, "--v2 needs an endpoint that runs etch").with_hint(remedy)
+            }
+            _ => failed(error),
+        })?;
+        Ok(page.map(|entries| entries.into_iter().filter(|entry| !entry.is_folder).collect()))
     }
 }

@@ -18,7 +18,7 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::new(
         &["endpoints"],
         Kind::Texts,
-        "members of the cluster whose v2 keys are read (default: http://127.0.0.1:2379)",
+        "members of the cluster whose v2 keys are read (default: etcdctl's variables, or http://127.0.0.1:2379)",
     ),
     Flag::new(
         &["data-dir"],
@@ -135,11 +135,15 @@ impl Arguments {
 
     /// Endpoints from which the v2 keys are read if no data directory is given.
     pub(super) fn source_endpoints(&self) -> Vec<String> {
-        if self.endpoints.is_empty() {
-            vec![DEFAULT_ENDPOINT.to_owned()]
-        } else {
-            self.endpoints.clone()
+        if !self.endpoints.is_empty() {
+            return self.endpoints.clone();
         }
+
+        // A shell that is set up for another cluster must not migrate the one on this machine.
+        let variables = ["ETCDCTL_ENDPOINTS", "ETCDCTL_ENDPOINT", "ETCDCTL_PEERS"];
+        let mut values = variables.iter().filter_map(|name| std::env::var(name).ok());
+        let list = values.find(|list| !list.is_empty());
+        list.as_deref().unwrap_or(DEFAULT_ENDPOINT).split(',').map(str::to_owned).collect()
     }
 
     /// Endpoints to which the v3 keys are written, if they were given.

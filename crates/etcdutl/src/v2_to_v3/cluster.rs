@@ -80,8 +80,7 @@ fn is_open(error: &Error) -> bool {
 }
 
 fn target_error(error: &Error) -> TargetError {
-    let text = error.connection_failure().unwrap_or_else(|| error.to_string());
-    TargetError { text, reason: error.reason() }
+    TargetError { text: error.root_cause().text, reason: error.reason(), fault: error.fault() }
 }
 
 impl Target for Cluster {

@@ -57,7 +57,8 @@ fn read_files(arguments: &Arguments) -> Result<Source> {
         index: state.tree.index(),
         nodes: Node::all_of(&state.tree),
         is_whole: true,
-        is_protected: is_auth_on(&state),
+        // v3 auth closes v2 to all but its root.
+        is_protected: is_auth_on(&state) || datadir::is_v3_auth_on(dir)?,
         member: Some(state),
     })
 }

@@ -59,11 +59,13 @@ pub(crate) struct TargetError {
     pub(crate) text: String,
     /// Why a running cluster has refused the request.
     pub(crate) reason: Option<etch_client::Reason>,
+    /// What is wrong with the connection.
+    pub(crate) fault: etch_client::Fault,
 }
 
 impl TargetError {
     pub(crate) fn new(text: impl std::fmt::Display) -> Self {
-        Self { text: text.to_string(), reason: None }
+        Self { text: text.to_string(), reason: None, fault: etch_client::Fault::Other }
     }
 }
 

@@ -48,6 +48,13 @@ pub(crate) fn read(
         }
         match flag.check(value) {
             Ok(()) => found.push((flag, value.clone())),
+            // etcd 3.7 ignores the old names, and so starts with any value in them.
+            Err(reason) if matches!(flag.status, Status::OldNameOf(_) | Status::Gate) => {
+                let note = Note::warn("ignoring an invalid value under a flag's old name");
+                notes.push(
+                    note.with("environment-variable", name).with("error", reason.to_string()),
+                );
+            }
             Err(reason) => invalid = Some(format!("invalid value {value:?} for {name}: {reason}")),
         }
     }

@@ -38,7 +38,7 @@ pub use inspect::{Inspection, inspect};
 pub use lag::Lag;
 pub use owner::{disk_for_copy, disk_for_member};
 pub use past::Past;
-pub use rows::hash_kv;
+pub use rows::{hash_kv, is_v3_auth_on};
 pub use saved::Saved;
 pub use snapshot_file::SnapshotSummary;
 pub use tree::{Owner, V2State};

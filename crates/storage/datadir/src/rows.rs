@@ -232,6 +232,20 @@ pub fn hash_kv(path: &Path, revision: Revision) -> Result<HashReply, BackupError
     hash.map_err(BackupError::Revision)
 }
 
+/// Returns whether v3 auth is on in a data directory. A backup of v2 may have no database.
+///
+/// # Errors
+/// Fails if the database cannot be read.
+pub fn is_v3_auth_on(data_dir: &Path) -> Result<bool, BackupError> {
+    let path = disk::Paths::new(data_dir, None).db();
+    if !path.try_exists().map_err(BackupError::io("stat", &path))? {
+        return Ok(false);
+    }
+
+    let row = Rows::open(&OsDisk, &path)?.0.get(Bucket::Auth.name(), b"authEnabled")?;
+    Ok(row.is_some_and(|row| *row == [1]))
+}
+
 fn unreadable(error: bolt::BoltError) -> HistoryError {
     HistoryError(types::with_causes(&error))
 }

@@ -75,6 +75,8 @@ pub struct Settings {
 struct Connection {
     nodes: Vec<String>,
     srv_record: Option<String>,
+    /// Whether a flag has set one of these two.
+    is_from_flags: bool,
     scheme: Option<String>,
     ca: Option<PathBuf>,
     cert: Option<PathBuf>,
@@ -116,6 +118,14 @@ impl Settings {
     /// Sets the timeout for each request, in place of `-backend-timeout`. Zero means none.
     pub fn limit_requests(&mut self, limit: Duration) {
         self.request_timeout = limit;
+    }
+
+    /// Drops the endpoints of the configuration file, because the caller has been given its own.
+    pub fn ignore_nodes_of_file(&mut self) {
+        if !self.connection.is_from_flags {
+            self.connection.nodes.clear();
+            self.connection.srv_record = None;
+        }
     }
 
     /// Reads the keys from one API, unless `-backend` names one.
@@ -267,8 +277,9 @@ impl Sources<'_> {
     fn connection(&self, caller: Caller, log: &Log) -> Result<Connection, String> {
         let mut nodes = self.flags.texts("node");
         if nodes.is_empty() {
-            let field = if self.file.has("nodes") { "nodes" } else { self.field("node") };
-            nodes = self.file.texts(field).map_err(|error| in_file(&self.path, &error))?;
+            for field in ["nodes", self.field("node")] {
+                nodes.extend(self.file.texts(field).map_err(|it| in_file(&self.path, &it))?);
+            }
         }
         if nodes.is_empty() && caller != Caller::Etcdctl {
             nodes.extend((self.variable)("ETCDCTL_PEERS"));
@@ -287,6 +298,9 @@ impl Sources<'_> {
         Ok(Connection {
             nodes: nodes.filter(|it| !it.is_empty()).map(str::to_owned).collect(),
             srv_record: optional("srv-record")?.or(of_domain),
+            is_from_flags: ["node", "srv-record", "srv-domain"]
+                .iter()
+                .any(|it| self.flags.is_given(it)),
             scheme: optional("scheme")?,
             ca: self.tls_file("client-ca-keys", "CONFD_CLIENT_CAKEYS")?,
             cert: self.tls_file("client-cert", "CONFD_CLIENT_CERT")?,

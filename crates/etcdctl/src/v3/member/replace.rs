@@ -30,7 +30,11 @@ fn run(call: &Call) -> Result<(), Stop> {
         (!call.flags.string("peer-urls").is_empty()).then(|| peer_urls(call)).transpose()?;
     session::run(call, async |session: Session| {
         let old = find(&session, &call.arg(0)).await?;
-        let urls = given.clone().unwrap_or(old.peer_urls);
+
+        // A stored URL may end in a slash, which would be refused only after the removal.
+        let stored = old.peer_urls.iter().map(|url| url.trim_end_matches('/').to_owned());
+        let urls = given.clone().unwrap_or_else(|| stored.collect());
+
         session.client.member_remove(MemberRemoveRequest { id: old.id }).await.map_err(failed)?;
         let request = MemberAddRequest { peer_urls: urls.clone(), is_learner: old.is_learner };
         let deadline = Instant::now() + TIMEOUT;

@@ -115,6 +115,7 @@ fn a_setting_under_both_of_its_names_is_decided_as_by_etcd() {
         (new, &[old_variable], Ok(9)),
         (old, &[new_variable], Ok(7)),
         ("", &[old_variable], Ok(7)),
+        ("", &[(old_variable.0, "bad"), new_variable], Ok(9)),
     ] {
         let found = run(line, variables).map(|(config, _)| config.compaction_batch_rows());
         assert_eq!(found.map_err(|error| error.exit_code()), expected, "{line} {variables:?}");

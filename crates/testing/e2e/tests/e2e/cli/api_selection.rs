@@ -24,8 +24,8 @@ const COMMANDS: [&str; 6] = [
 const GRID: &[(&str, &str, [&str; 4])] = &[
     //                         Off       V2AsRoot  V2AsGuest V3AsUser
     ("",         "",         ["333333", "333332", "333332", "333333"]),
-    ("$D/k old", "",         ["22F222", "22F232", "2FF232", "FFFF33"]),
-    ("/other 1", "",         ["233322", "233332", "2FF232", "333333"]),
+    ("$D/k old", "",         ["22F223", "22F232", "2FF232", "FFFF33"]),
+    ("/other 1", "",         ["233323", "233332", "2FF232", "333333"]),
     ("",         "$D/k new", ["333333", "333333", "333333", "333333"]),
     ("/other 1", "$D/k new", ["333333", "333333", "333333", "333333"]),
     ("$D/k new", "$D/k new", ["333333", "333333", "333333", "FF3333"]),
@@ -182,6 +182,44 @@ fn watch_follows_both_apis() {
 }
 
 #[test]
+fn watch_follows_v2_past_a_silent_endpoint_and_fails_if_v2_refuses_it() {
+    let (_cluster, shell) = start_ours();
+    let silent = [(); 4].map(|()| std::net::TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let silent = silent.each_ref().map(|it| format!("http://{}", it.local_addr().expect("a port")));
+    let line =
+        format!("env ETCDCTL_ENDPOINTS=$ETCDCTL_ENDPOINTS,{} etcdctl watch /k", silent.join(","));
+    let mut watch = shell.start(&line);
+    let write = "etcdctl set /k seen; etcdctl rm /k";
+    let exit = e2e::until(TIMEOUT, || watch.exit().or_else(|| Some(shell.ok(write)).and(None)));
+    assert_eq!(exit, Some(Exit::Code(0)), "{}", watch.log());
+
+    shell.ok(ENABLE_V2_AUTH);
+    let refused = shell.run("etcdctl watch /k");
+    assert!(refused.exit == Exit::Code(1) && refused.stderr.contains("ETCDCTL_API"), "{refused:?}");
+}
+
+#[test]
+fn users_and_auth_are_those_of_v3_until_v2_has_a_user() {
+    let (_cluster, shell) = start_ours();
+    shell.ok("set -e; etcdctl set /flannel/config 1; etcdctl user add root:pw
+        etcdctl user grant-role root root; etcdctl auth enable");
+    assert_eq!(shell.run("etcdctl put k v").exit, Exit::Code(1));
+
+    shell.ok("etcdctl --user root:pw auth disable; ETCDCTL_API=2 etcdctl user add ann:pw");
+    assert_eq!(shell.ok("etcdctl user list"), "ann\n");
+}
+
+#[test]
+fn hidden_keys_are_keys_of_v2_too() {
+    let (_cluster, shell) = start_ours();
+    shell.ok("etcdctl set /app/_secret s; etcdctl set /_fleet/m 1; etcdctl put /other 1");
+    for command in ["export /app", "du /_fleet"] {
+        let found = shell.run(&format!("etcdctl {command}"));
+        assert!(found.exit == Exit::Code(1) && found.stderr.contains("ETCDCTL_API"), "{found:?}");
+    }
+}
+
+#[test]
 fn a_script_for_v3_runs_beside_unrelated_v2_keys() {
     let script = "set -e; etcdctl put k v; etcdctl get k; etcdctl get none; etcdctl del k
         etcdctl get k --prefix; etcdctl --command-timeout 9s get none; etcdctl put k v; etcdctl role list";
@@ -215,6 +253,17 @@ fn all_commands_reach_the_cluster_that_a_variable_of_v2_names() {
         }
     }
     site.ok("ETCDCTL_ENDPOINTS=unix://none v2 -C $M0 ls");
+
+    let report = site.ok("ETCDCTL_PEERS=$M0 etcdutl v2-to-v3 --dry-run");
+    assert!(report.contains(&site.cluster.endpoints()[0]), "{report}");
+
+    // The endpoints of confd's file count last.
+    site.ok(r#"echo 'nodes = ["unix://none"]' >confd.toml; echo text >t"#);
+    let template = "etcdctl template -config-file confd.toml -once -dry -template t:out";
+    for line in [format!("ETCDCTL_PEERS=$M0 {template}"), format!("{template} --endpoints $M0")] {
+        let output = site.run(&line);
+        assert!(output.code == 0 && !output.stderr.contains("unix://none"), "{output}");
+    }
 }
 
 #[test]

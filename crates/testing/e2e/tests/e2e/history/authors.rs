@@ -28,7 +28,7 @@ fn authors_are_replicated_and_survive_restart_compaction_and_restore() {
         site.changes("etcdctl history --v2 /app/old", WHO),
         ["delete /app/old - client", "create /app/old - client"]
     );
-    assert!(site.run("etcdctl history /app/old").stderr.contains("add --v2"));
+    site.fails("ETCDCTL_API= etcdctl history /app/old", &["ETCDCTL_API"]);
 
     let at = site.run("etcdctl get --prefix /app/ --at $first --print-value-only");
     assert!(at.stdout == "1\n2\n" && at.stderr.contains(": revision 3, written at "), "{at}");

@@ -126,6 +126,20 @@ fn protected_keys_are_copied_only_into_a_store_with_auth() {
 }
 
 #[test]
+fn a_data_directory_with_v3_auth_is_protected_too() {
+    let mut source = Operator::start("v2-to-v3-closed", 1, &[("bcrypt-cost", "4")]);
+    source.ok("v2 set /secret 1 && etcdctl user add root:pw && etcdctl auth enable");
+    source.cluster.member_mut(0).terminate();
+
+    let dir = source.cluster.member(0).spec().data_dir().display().to_string();
+    let copy = format!("etcdutl v2-to-v3 --data-dir {dir} --target-endpoints $M0");
+    Operator::start("v2-to-v3-open", 1, &[]).fails(&copy, &["auth enable"]);
+
+    // The source has stopped, so as a target it gets the hint for a refused connection.
+    source.fails(&copy, &["hint:"]);
+}
+
+#[test]
 fn a_migrated_subtree_inherits_the_ttl_of_its_parent() {
     let sandbox = Sandbox::new("v2-to-v3");
     let etcd = sandbox.member_with_v2(Program::Ours, "part").start();
