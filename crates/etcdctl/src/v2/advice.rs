@@ -54,7 +54,7 @@ fn of_error(error: &Error) -> [Option<String>; 2] {
 pub(super) fn of_reason(reason: Reason) -> Option<String> {
     let hint = match reason {
         Reason::NoLogin => LOG_IN,
-        Reason::NoRootUser => "create it first: `etcdctl user add root`",
+        Reason::NoRootUser => "create it first: `ETCDCTL_API=2 etcdctl user add root`",
         Reason::MemberNotFound => "`etcdctl member list` shows the IDs",
         Reason::TooLargeForProxy => {
             "send less, or raise the proxy's limit for requests, such as nginx's client_max_body_size"

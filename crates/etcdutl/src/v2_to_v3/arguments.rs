@@ -143,7 +143,8 @@ impl Arguments {
         let variables = ["ETCDCTL_ENDPOINTS", "ETCDCTL_ENDPOINT", "ETCDCTL_PEERS"];
         let mut values = variables.iter().filter_map(|name| std::env::var(name).ok());
         let list = values.find(|list| !list.is_empty());
-        list.as_deref().unwrap_or(DEFAULT_ENDPOINT).split(',').map(str::to_owned).collect()
+        let urls = list.as_deref().unwrap_or(DEFAULT_ENDPOINT).split_terminator(',');
+        urls.map(str::to_owned).collect()
     }
 
     /// Endpoints to which the v3 keys are written, if they were given.
@@ -190,6 +191,10 @@ fn check(call: &Call) -> Result<(), String> {
     let alone = |(one, other): &&(&str, &str)| flags.is_given(one) && !flags.is_given(other);
     if let Some((one, other)) = NEEDS.iter().find(alone) {
         return Err(format!("--{one} needs --{other}"));
+    }
+    let has_source = flags.is_given("endpoints") || flags.is_given("data-dir");
+    if !has_source && std::env::var_os("ETCDCTL_DISCOVERY_SRV").is_some_and(|it| !it.is_empty()) {
+        return Err("etcdutl does not look up ETCDCTL_DISCOVERY_SRV; pass --endpoints".to_owned());
     }
     for (name, choices) in [("empty-directories", EMPTY_DIRECTORIES), ("leases", LEASES)] {
         let value = flags.string(name);

@@ -202,6 +202,17 @@ impl Client {
         Ok(Self { members: self.with_endpoints(endpoints)?.members, ..self.clone() })
     }
 
+    /// Returns a client that sends its password only as a user of v2, whom v3 may not know.
+    pub(super) fn as_v2_user(&self) -> Result<Self, Error> {
+        if self.credentials().is_none() {
+            return Ok(self.clone());
+        }
+
+        let config = Config { user: None, ..self.shared.config.clone() };
+        let shared = Self::build(config, self.shared.tls.clone())?.shared;
+        Ok(Self { shared, ..self.for_store(true) })
+    }
+
     pub(super) fn members(&self) -> &Members {
         &self.members
     }

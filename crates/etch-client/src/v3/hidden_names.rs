@@ -68,7 +68,7 @@ impl Client {
             checks_hidden: true,
             ..SummaryRequest::default()
         };
-        let summary = self.for_store(true).call_etch("/etch.Browse/Summary", request).await;
+        let summary = self.as_v2_user()?.call_etch("/etch.Browse/Summary", request).await;
         Ok(match unless_refused::<SummaryResponse>(summary)?.has_hidden {
             Some(false) => HiddenNames::Listed(Vec::new()),
             Some(true) => HiddenNames::Withheld,
@@ -78,13 +78,13 @@ impl Client {
 
     /// Returns a client to which members show hidden names. To others, they silently show none.
     async fn as_root_of_v2(&self) -> Result<Option<Self>, Error> {
-        let rights = async |is_v2_user| unless_refused(self.rights(is_v2_user).await);
-        let Some(v2) = rights(true).await?.v2 else { return Ok(None) };
+        let v2_user = self.as_v2_user()?;
+        let Some(v2) = unless_refused(v2_user.rights(true).await)?.v2 else { return Ok(None) };
         if v2.is_auth_on {
-            return Ok(v2.is_root.then(|| self.for_store(true)));
+            return Ok(v2.is_root.then_some(v2_user));
         }
 
-        let v3 = rights(false).await?.v3.unwrap_or_default();
+        let v3 = unless_refused(self.rights(false).await)?.v3.unwrap_or_default();
         Ok(v3.is_root.then(|| self.clone()))
     }
 }

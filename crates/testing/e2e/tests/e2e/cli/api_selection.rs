@@ -254,8 +254,12 @@ fn all_commands_reach_the_cluster_that_a_variable_of_v2_names() {
     }
     site.ok("ETCDCTL_ENDPOINTS=unix://none v2 -C $M0 ls");
 
-    let report = site.ok("ETCDCTL_PEERS=$M0 etcdutl v2-to-v3 --dry-run");
+    let report = site.ok("ETCDCTL_PEERS=$M0, etcdutl v2-to-v3 --dry-run");
     assert!(report.contains(&site.cluster.endpoints()[0]), "{report}");
+
+    let with_domain =
+        "ETCDCTL_PEERS=$M0 ETCDCTL_DISCOVERY_SRV=a.invalid etcdutl v2-to-v3 --dry-run";
+    site.fails(with_domain, &["pass --endpoints"]);
 
     // The endpoints of confd's file count last.
     site.ok(r#"echo 'nodes = ["unix://none"]' >confd.toml; echo text >t"#);

@@ -31,4 +31,10 @@ fn an_export_has_the_hidden_keys_or_fails() {
     let plain = site.run("etcdctl export --v2 /app/_d/_e");
     assert!(plain.stdout == "f: 2\n" && !plain.stderr.contains("missing"), "{plain}");
     site.fails("etcdutl v2-to-v3 --endpoints $ETCDCTL_ENDPOINTS", &["only root may list"]);
+
+    // The users of v2 need no login in v3.
+    site.ok("v2 -u root:other user add ann:pw && v2 -u root:other user grant ann --roles guest");
+    site.ok("etcdctl auth enable");
+    assert!(is_whole(&mut site, "--user root:other"));
+    site.fails("etcdctl export --v2 /app --user ann:pw", &["only root may list"]);
 }
