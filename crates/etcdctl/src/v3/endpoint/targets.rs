@@ -1,6 +1,6 @@
 //! Chooses the endpoints of a command that has the flag `--cluster`.
 
-use cli::{Stop, hint, note};
+use cli::Stop;
 use etch_client::etcdserverpb::{Member, MemberListRequest};
 use etch_client::{Client, Error, Failure};
 use futures_util::future::join_all;
@@ -27,20 +27,13 @@ pub(crate) async fn targets(session: &Session) -> Result<Vec<Target>, Stop> {
 
     // A gRPC proxy lists itself, with the ID 0, in place of the members.
     if members.iter().all(|member| member.id == 0) {
-        let Some(behind) = members_behind_proxy(client).await else {
-            // A report names the endpoint that it is about. Work on the members would stay undone.
-            let cause = "the members behind this gRPC proxy are unknown or out of reach";
-            let remedy = "to cover every member, give a member's client URL in --endpoints";
-            if session.call.path[0].name != "endpoint" {
-                return Err(Stop::error(FAILED, cause).with_hint(remedy));
-            }
-
-            note(&format!("warning: {cause}, so only the proxy is asked"));
-            hint(remedy);
-            let urls = members.iter().flat_map(|proxy| &proxy.client_urls);
-            return Ok(urls.map(|url| target(client, url)).collect());
-        };
-        members = behind;
+        // Asking only the proxy would pass one member off as the whole cluster.
+        members = members_behind_proxy(client).await.ok_or_else(|| {
+            Stop::error(FAILED, "the members behind this gRPC proxy are unknown or out of reach")
+                .with_hint(
+                    "give a member's URL in --endpoints; to ask only the proxy, omit --cluster",
+                )
+        })?;
     }
 
     let targets = join_all(members.iter().map(|member| targets_of(client, member, &members))).await;

@@ -72,13 +72,13 @@ fn wait_finds_a_passing_state_that_its_watch_never_reports() {
 }
 
 #[test]
-fn the_cluster_flag_asks_a_proxy_whose_members_are_unknown_or_out_of_reach() {
+fn the_cluster_flag_fails_at_a_proxy_whose_members_are_unknown_or_out_of_reach() {
     let check = |site: &mut Operator| {
-        for command in ["endpoint health", "endpoint status", "endpoint hashkv"] {
-            let output = site.run(&format!("etcdctl {command} --cluster --dial-timeout 1s"));
-            assert!(output.code == 0 && output.stderr.contains("only the proxy"), "{output}");
+        for command in ["endpoint health", "endpoint status", "endpoint hashkv", "defrag"] {
+            let line = format!("etcdctl {command} --cluster --dial-timeout 1s");
+            site.fails(&line, &["unknown or out of reach"]);
         }
-        site.fails("etcdctl defrag --cluster --dial-timeout 1s", &["unknown or out of reach"]);
+        site.ok("etcdctl endpoint health");
     };
     let behind_our_proxy = |site: &mut Operator| {
         let proxy =
@@ -100,7 +100,8 @@ fn the_cluster_flag_asks_a_proxy_whose_members_are_unknown_or_out_of_reach() {
     site.ok("etcdctl put k v");
     let nowhere = format!("http://{}:2379", site.cluster.addresses().claim());
     site.restart(|spec| spec.set("advertise-client-urls", nowhere));
-    site.wait_for("etcdctl endpoint health --cluster --dial-timeout 1s && echo fine", "fine");
+    site.wait_for("etcdctl put k v && echo fine", "fine");
+    check(&mut site);
 }
 
 #[test]
