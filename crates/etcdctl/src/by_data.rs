@@ -41,8 +41,9 @@ pub(crate) enum Topic {
     Members,
 }
 
-/// Returns the command line for v2 if v2 answers. `call` is the command of v3. With `leans_to_v3`,
-/// it is spelled as only v3 allows, so v2 answers only if it has what is in question.
+/// Returns the command line to run with v2, or `None` if the v3 command `call` should run.
+/// `leans_to_v3` means that the user typed a flag that only v3 has, such as `--user`. v2 is then
+/// chosen only if it has the named key, or if its auth is on.
 pub(crate) fn ask(
     call: &Call,
     topic: Topic,
@@ -132,7 +133,7 @@ async fn of_key(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdic
     }
 }
 
-/// Decides if v2 has nothing that is in question.
+/// Chooses the API if v2 lacks the named key, or no key is named: v2 only if it alone has keys.
 async fn of_rest(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdict, Error> {
     if leans_to_v3 {
         return Ok(Verdict::V3);
@@ -170,8 +171,8 @@ async fn of_watch(client: &Client, call: &Call, key: &[u8]) -> Result<Verdict, E
     Ok(verdict)
 }
 
-/// Runs beside the watch of v3. The first change in v2 ends the program, as in the command of v2
-/// or with a conflict.
+/// Runs beside the watch of v3. The first change in v2 ends the program: it is printed as by v2's
+/// `watch`, or is a conflict if v3 has keys.
 async fn follow_v2(call: Call, key: &[u8]) -> Result<(), Stop> {
     let Some((client, _)) = session::probe(&call, true).await else { return Ok(()) };
 
@@ -244,7 +245,7 @@ async fn is_v2_auth_on_in_go(client: &Client) -> bool {
 
 /// Reads a v2 key, or a directory with its children, as the user or else as a guest.
 pub(crate) async fn read_v2(client: &Client, path: &[u8]) -> Result<Option<Node>, v2::Error> {
-    // For most users of v3 this is all, without another connection or password check.
+    // Usually v2 lacks the name. Asking over gRPC saves a second connection and password check.
     if matches!(client.v2_keys_exist(&name(path)).await, Ok(Some(false))) {
         return Ok(None);
     }

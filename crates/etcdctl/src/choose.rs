@@ -139,7 +139,7 @@ fn takes_v2_flag(call: &Call) -> bool {
     has_flag && (call.name() != "get" || call.flags.is_given("search"))
 }
 
-/// Adds the `--v2` that the variable stands for, unless the flag is given.
+/// Translates `ETCDCTL_API` into `--v2=true` or `--v2=false`, unless the user gave that flag.
 fn with_v2_flag(args: &[OsString], call: &Call, selected: Api) -> Vec<OsString> {
     let mut args = args.to_vec();
     if !call.flags.is_given("v2") {

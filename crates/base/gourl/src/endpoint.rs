@@ -93,7 +93,7 @@ pub enum UrlError {
 }
 
 /// Longest accepted URL in bytes. Host names have at most 253, socket paths at most 107 bytes.
-/// Longer texts are refused with the error for a path.
+/// A longer URL is refused with [`UrlError::Path`].
 const URL_SIZE_MAX_BYTES: usize = 1024;
 
 impl EndpointUrl {

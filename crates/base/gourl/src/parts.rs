@@ -8,7 +8,7 @@ const USER_SYMBOLS: &str = "-._~!$&'()*+,;=:%@";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Url<'a> {
     scheme: Option<String>,
-    /// Everything behind `scheme://`.
+    /// Everything after `scheme://`.
     pub rest: &'a str,
     /// `name` or `name:password`.
     pub user: Option<&'a str>,

@@ -3,7 +3,7 @@
 //! Owns:       byte order marks, UTF-16 and line ends, for all files that people write.
 //! Uses:       `encoding_rs`.
 //! Never:      guesses an encoding. A file is UTF-8, unless its byte order mark says UTF-16.
-//! Invariants: no result contains a zero. A crash leaves zeros, and so does UTF-16 without a mark.
+//! Invariants: no result has a zero byte, which means a corrupt file or UTF-16 without a mark.
 //! Source:     the WHATWG's Encoding Standard, "decode".
 
 use std::borrow::Cow;

@@ -8,14 +8,14 @@ const REPARSED_MAX_BYTES: usize = 4 << 20;
 
 /// Returns the text with all repairs that are possible.
 pub(crate) fn repaired(text: &str) -> String {
-    let mended = mend(text);
-    if !text.contains('\t') || first_error(&mended).is_none() {
-        return mended;
+    let fixed = fix_syntax(text);
+    if !text.contains('\t') || first_error(&fixed).is_none() {
+        return fixed;
     }
 
     // YAML forbids tabs as indentation. They are accepted if their width makes no difference.
-    let [narrow, wide] = [1, 8].map(|width| mend(&without_tabs(text, width)));
-    if events(&narrow).eq(events(&wide)) { wide } else { mended }
+    let [narrow, wide] = [1, 8].map(|width| fix_syntax(&without_tabs(text, width)));
+    if events(&narrow).eq(events(&wide)) { wide } else { fixed }
 }
 
 fn without_tabs(text: &str, width: usize) -> String {
@@ -26,12 +26,12 @@ fn without_tabs(text: &str, width: usize) -> String {
     text.split_inclusive('\n').map(expand).collect()
 }
 
-fn mend(text: &str) -> String {
+fn fix_syntax(text: &str) -> String {
     let mut text = text.to_owned();
     for _ in 0..REPARSED_MAX_BYTES / text.len().max(1) {
         let Some(error) = first_error(&text) else { break };
         let mut lines: Vec<String> = text.split_inclusive('\n').map(str::to_owned).collect();
-        if mend_error(&mut lines, &error).is_none() {
+        if fix_error(&mut lines, &error).is_none() {
             break;
         }
         text = lines.concat();
@@ -42,7 +42,7 @@ fn mend(text: &str) -> String {
 /// Rewrites what Go's library accepts and the parser does not: a comment without a space in front,
 /// continuation lines of a value in brackets or quotes that are not indented, and `\'`. This
 /// changes no value. Returns `None` for other errors.
-fn mend_error(lines: &mut [String], error: &ScanError) -> Option<()> {
+fn fix_error(lines: &mut [String], error: &ScanError) -> Option<()> {
     let (line, column) = (error.marker().line(), error.marker().col());
     let (failed, below) = lines.get_mut(line.checked_sub(1)?..)?.split_first_mut()?;
     let offset = failed.char_indices().nth(column).map(|(offset, _)| offset);

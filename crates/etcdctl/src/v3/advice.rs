@@ -146,7 +146,7 @@ pub(super) async fn explain_members(
     stop.with_hints(hints(&client, client.dial_timeout(), &printed).await)
 }
 
-/// Returns the hints for the errors behind `stop`. If they do not state the cause, probes the
+/// Returns the hints for the errors that caused `stop`. If they do not state the cause, probes the
 /// endpoints of `client`, for at most `limit`.
 pub(super) async fn hints(client: &Client, limit: Duration, stop: &Stop) -> Vec<String> {
     diagnose(client, limit, stop).await.0

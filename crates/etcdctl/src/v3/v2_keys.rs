@@ -1,4 +1,5 @@
-//! The v2 keys in the commands that have `--v2`, which `ETCDCTL_API` sets if it is not given.
+//! Finds and reads v2 keys for the commands that have the flag `--v2`. Without that flag,
+//! `ETCDCTL_API` selects the API.
 //!
 //! Invariants: no command shows an empty v3 for keys that are in v2, unless the user chose v3.
 //! Source:     decision 0042.

@@ -56,7 +56,7 @@ pub(super) struct Writer {
     changed: u64,
     without_lease: u64,
     too_large: u64,
-    /// Whose limit the last request that was too large has exceeded.
+    /// Which size limit the most recent oversized request exceeded.
     size_limit: Option<Reason>,
     /// Number of keys in a transaction whose outcome is unknown.
     open: u64,

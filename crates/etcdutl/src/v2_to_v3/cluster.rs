@@ -87,7 +87,7 @@ impl Target for Cluster {
     async fn is_auth_on(&self) -> Result<bool, TargetError> {
         match ask(|| self.client.auth_status(AuthStatusRequest {})).await {
             Ok(status) => Ok(status.enabled),
-            // Some releases tell only root.
+            // With auth on, some releases refuse this request from anybody but root.
             Err(error) if error.is(Reason::PermissionDenied) => Ok(true),
             // etcd 3.4 lacks that method, but with auth it refuses a client that has not logged in.
             Err(error) if error.code() == Some(Code::Unimplemented) => {

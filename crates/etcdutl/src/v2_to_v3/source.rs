@@ -20,7 +20,8 @@ const NOT_FOUND: u16 = 100;
 /// Error code of the v2 API for a key that the user may not read.
 const UNAUTHORIZED: u16 = 110;
 
-/// Concurrent reads of hidden nodes share their round trips to the quorum.
+/// Maximum number of hidden nodes that are read at once. Each needs its own quorum read, so
+/// reading them one by one would be slow.
 const CONCURRENT_READS: usize = 32;
 
 /// The v2 nodes at one index. From a running cluster, hidden ones are read afterwards.

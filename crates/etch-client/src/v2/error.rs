@@ -7,7 +7,8 @@ use std::fmt;
 
 use crate::{Failure, Fault, Reason};
 
-/// The code for a missing permission. The causes of lower codes are keys, which may contain any text.
+/// The code for a missing permission. Errors with lower codes quote a user's key,
+/// so their messages must not be searched for a reason.
 const UNAUTHORIZED: u16 = 110;
 
 /// The reason why a request failed.

@@ -19,7 +19,7 @@ pub enum HiddenNames {
     Listed(Vec<String>),
     /// There are some, which only root may list.
     Withheld,
-    /// Only etch tells, and only over gRPC.
+    /// The endpoint cannot tell: it runs Go's etcd, or does not serve gRPC.
     Unknown,
 }
 
@@ -60,7 +60,7 @@ impl Client {
         }
     }
 
-    /// Asks only whether there are any, which each user may.
+    /// Asks whether the directory has hidden names. Unlike listing them, this does not need root.
     async fn check_hidden_names(&self, directory: &str) -> Result<HiddenNames, Error> {
         let request = SummaryRequest {
             v2: true,

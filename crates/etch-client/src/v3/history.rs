@@ -79,7 +79,8 @@ impl Client {
     }
 
     /// Like [`Self::top`], but counts the clients that the member throttles. Returns `None` if no
-    /// endpoint is etch. A duration of 0 returns those of the last 15 s at once.
+    /// endpoint is etch. With a duration of 0, the member does not sample, and returns the clients
+    /// that it has throttled in the last 15 s.
     ///
     /// # Errors
     /// As for [`Self::changes`].

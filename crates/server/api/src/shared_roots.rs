@@ -105,7 +105,8 @@ pub(crate) async fn is_root_in_v2(call: &Call) -> bool {
     }
 }
 
-/// Without v2 auth there is nothing to gain. Nor is there for a root that had all v2 keys before.
+/// Whether every v3 root counts as a v2 root: if v2 auth is off, or if v3 auth was enabled first.
+/// In both cases, v3's roots have already had access to all v2 keys.
 async fn are_all_roots_shared(call: &Call) -> bool {
     !call.handle().is_v2_auth_on() || call.handle().with_machine(Machine::is_v3_auth_first).await
 }

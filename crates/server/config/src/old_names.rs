@@ -4,7 +4,7 @@
 
 use crate::load::{Note, Source};
 
-/// The old name that etcd 3.4 accepts beside its new one.
+/// etcd 3.4 starts with both `--log-output` and `--log-outputs`, so this pair is not an error.
 const ACCEPTED_WITH_NEW_NAME: &str = "log-output";
 
 /// One of the two names of a setting.

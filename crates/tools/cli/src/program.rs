@@ -97,7 +97,8 @@ impl Program {
         suggest::command(self.commands, args)
     }
 
-    /// Returns a hint for one of the program's own flags, which another parser has refused.
+    /// Returns a hint for the flag `name`, for a program that parses its command line itself and
+    /// has found an error in that flag.
     #[must_use]
     pub fn explain_flag(&self, name: &str) -> Option<String> {
         let is_known = self.globals.iter().any(|flag| flag.names.contains(&name));

@@ -21,7 +21,7 @@ pub struct Stop {
     hints: Vec<String>,
     /// Help text that is printed on standard output.
     help: String,
-    /// The errors behind the text, so that nobody has to search it.
+    /// The errors that caused this one. Callers match on these instead of on the message.
     causes: Vec<Arc<dyn Any + Send + Sync>>,
 }
 
@@ -58,7 +58,8 @@ impl Stop {
         Self::new(code, format!("Error: {text}\n"))
     }
 
-    /// Records an error behind the text. It is not printed.
+    /// Attaches the error that caused this one, so that callers can choose a hint by its type.
+    /// The attached error is not printed.
     #[must_use]
     pub fn caused_by(mut self, error: impl Any + Send + Sync) -> Self {
         self.causes.push(Arc::new(error));

@@ -13,7 +13,7 @@ use etch_client::{Client, Code, Error, ErrorKind, v2};
 pub enum V2Holds {
     /// Keys, but none that would change the answer of v3.
     OtherKeys,
-    /// The keys in question, and its answer is not known to equal that of v3.
+    /// The keys that the command names, with values that may differ from v3's.
     OtherAnswer,
 }
 

@@ -47,8 +47,8 @@ pub(super) async fn was_met(
                 return Ok(true);
             }
 
-            // A key tells since when it has been as it is. A missing key leaves no such trace, so
-            // each revision has to be read.
+            // An existing key's revisions show how long it has been unchanged, so that period
+            // is skipped. For a missing key, each revision has to be read.
             let unmet_since = match (first, &goal.condition) {
                 (Some(pair), Condition::Absent) => pair.create_revision,
                 (Some(pair), _) => pair.mod_revision,

@@ -148,7 +148,7 @@ fn explain(text: &str, (position, problem): yamltree::Error) -> LineError {
         Problem::BadBase64 => "expected Base64 after !!binary",
         Problem::NestedName => "expected a string as the key, not a map or list",
         Problem::TooDeep => "too deeply nested, or an anchor contains itself",
-        // The other problems do not occur with these limits.
+        // The limits for a configuration turn off the checks that report the other problems.
         _ => "too many settings",
     };
     (position.line, format!("{why}; check the indentation, quotes and brackets up to this line"))

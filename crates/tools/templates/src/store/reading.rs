@@ -52,7 +52,7 @@ enum InV3 {
 /// The spans to read from v3.
 struct V3Spans {
     required: BTreeSet<Subtree>,
-    /// Those that v2 has. Its endpoint may not serve v3, like a v2 proxy.
+    /// The spans that v2 has. They are optional because the endpoint may be a v2 proxy, without v3.
     optional: BTreeSet<Subtree>,
 }
 

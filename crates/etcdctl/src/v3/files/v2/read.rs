@@ -24,7 +24,8 @@ const NOT_FOUND: u16 = 100;
 const NOT_A_DIRECTORY: u16 = 104;
 const UNAUTHORIZED: u16 = 110;
 
-/// Concurrent reads of hidden nodes share their round trips to the quorum.
+/// Maximum number of hidden nodes that are read at once. Each needs its own quorum read, so
+/// reading them one by one would be slow.
 const CONCURRENT_READS: usize = 32;
 
 /// The v2 keys of the cluster.

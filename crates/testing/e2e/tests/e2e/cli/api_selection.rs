@@ -95,7 +95,7 @@ fn check_grid((_cluster, shell): (Cluster, Shell), auth: Auth) {
             }
         }
 
-        // With the variable, each command that shows the value shows that of the selected API.
+        // With `ETCDCTL_API` set, `get`, `template` and `export` print the value in the selected API.
         let may_read_v2 = matches!(auth, Auth::Off | Auth::V2AsRoot);
         for (api, held) in [("2", if may_read_v2 { in_v2 } else { "" }), ("3", in_v3)] {
             for command in &COMMANDS[..3] {

@@ -25,7 +25,7 @@ fn wait_times_out_in_a_busy_cluster_behind_a_proxy_that_reports_no_progress() {
     let _proxy = behind_proxy_of_go(&mut site);
     site.ok("etcdctl put k old");
 
-    // The key `k` changes all the time, but only as its waiters do not want.
+    // The key `k` changes all the time, but never meets the condition of a waiter.
     let codes = site.ok(
         "for goal in missing 'k --value new' 'k --absent'; do
            { etcdctl wait $goal --timeout 500ms; echo $? >> codes; } &

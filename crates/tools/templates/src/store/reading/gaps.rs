@@ -12,7 +12,7 @@ use super::{InV2, InV3, Reading, V3Spans};
 use crate::span::{Subtree, outermost};
 use crate::store::{Backend, Needs, ReadError, V2};
 
-/// Maximum number of concurrent questions about v2. A member answers them on one thread.
+/// Maximum number of concurrent queries about v2. A member handles them on one thread.
 const QUESTIONS_MAX: usize = 8;
 
 const REMEDY: &str = "choose with -backend etcdv2 or -backend etcdv3, or, for etcdctl \
@@ -71,7 +71,7 @@ impl Reading<'_> {
             unread.push((span, error.clone()));
         }
 
-        // Usually one question settles all spans.
+        // Usually one query settles all spans.
         let Some((_, error)) = unread.first() else { return Ok(()) };
         if UnreadV2::under(&self.store.v3.client, "", error).await.ok() == Some(UnreadV2::Empty) {
             return Ok(());
