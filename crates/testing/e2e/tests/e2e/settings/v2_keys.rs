@@ -27,21 +27,21 @@ fn check_the_three_commands(mut site: Operator) {
     );
     site.ok("v2 set /app/same 1 && v2 set /app/locks/mine me --ttl 600");
     site.ok(r#"printf '%s\n' 'db/host: db1' 'jobs/: ""' 'same: 1' 'text: a+b&c=%41 é' > app.yaml"#);
-    let original = site.ok("etcdctl export --v2 app");
+    let original = site.ok("etcdctl export --v2 --skip-hidden app");
     assert_eq!(original, "db: x\nold/deep/key: 1\nsame: 1\n");
     site.fails("ETCDCTL_API= etcdctl export /app", &["add --v2"]);
 
     exits(&mut site, "etcdctl apply --v2 /app app.yaml --yes", 3, &["app.yaml:1:1", "--prune"]);
     exits(&mut site, "etcdctl diff --v2 /app app.yaml", 1, &["delete  /app/old/deep/key"]);
-    assert_eq!(site.ok("etcdctl export --v2 /app"), original);
+    assert_eq!(site.ok("etcdctl export --v2 --skip-hidden /app"), original);
 
     let written = site.run("etcdctl apply --v2 /app app.yaml --prune --yes");
     assert_eq!(written.code, 0, "{written}");
-    site.ok("etcdctl diff --v2 /app app.yaml && etcdctl export --v2 /app | cmp - app.yaml");
+    site.ok("etcdctl diff --v2 /app app.yaml && etcdctl export --v2 --skip-hidden /app | cmp - app.yaml");
     assert_eq!(site.ok("v2 get /app/locks/mine && v2 get /apple"), "me\n1\n");
 
     site.ok(&format!("{} --yes", hinted(&written.stderr, "to undo")));
-    assert_eq!(site.ok("etcdctl export --v2 /app"), original);
+    assert_eq!(site.ok("etcdctl export --v2 --skip-hidden /app"), original);
 }
 
 #[test]
