@@ -39,7 +39,9 @@ impl Subject<'_> {
             return Ok(flags.is("v2"));
         }
 
-        let v3_has_keys = v3_has_keys(client, b"").await.map_err(failed)?;
+        // Keys that were deleted from v3 must not come back from their old copies in v2.
+        let v3_has_keys = v3_has_keys(client, b"").await.map_err(failed)?
+            || self.has_past(client, self.key, false).await?;
         if Verdict::of(v3_has_keys, V2Holds::OtherAnswer) == Verdict::Conflict {
             return Err(by_data::conflict(self.key));
         }
@@ -61,18 +63,21 @@ impl Subject<'_> {
             // The command itself reports a refusal.
             _ => return Ok(false),
         }
-        if self.has_past(client, self.key, false).await {
+        if self.includes_past && self.has_past(client, self.key, false).await? {
             return Ok(false);
         }
 
         let path = path(self.key);
-        Ok(self.is_live_in_v2(client, &path).await? || self.has_past(client, &path, true).await)
+        if self.is_live_in_v2(client, &path).await? {
+            return Ok(true);
+        }
+        Ok(self.includes_past && self.has_past(client, &path, true).await?)
     }
 
-    async fn has_past(self, client: &Client, key: &[u8], v2: bool) -> bool {
+    async fn has_past(self, client: &Client, key: &[u8], v2: bool) -> Result<bool, Stop> {
         let (key, is_prefix) = (key.to_vec().into(), self.is_prefix);
         let request = ChangesRequest { key, is_prefix, v2, ..ChangesRequest::default() };
-        self.includes_past && has_changes(client, request).await
+        Ok(has_changes(client, request).await.map_err(failed)? == Some(true))
     }
 
     async fn is_live_in_v2(self, client: &Client, path: &[u8]) -> Result<bool, Stop> {

@@ -4,13 +4,11 @@
 //!             not hold, and the watch, or reads of the history, have covered all changes before
 //!             that. So no script takes an outage for that.
 
-mod replay;
-
 use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, escape};
+use discovery::Condition;
 use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
-use etch_client::mvccpb::KeyValue;
 use etch_client::mvccpb::event::EventType;
 use etch_client::{Client, Event, WatchResponse, op};
 use tokio::sync::watch;
@@ -48,12 +46,6 @@ const READ_INTERVAL: Duration = Duration::from_secs(10);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
 /// How long the timeout waits for the watch alone, before it also reads the history.
 const REPLAY_DELAY: Duration = Duration::from_secs(1);
-
-enum Condition {
-    Exists,
-    HasValue(Vec<u8>),
-    Absent,
-}
 
 /// The keys, and what they should become.
 struct Goal {
@@ -109,7 +101,9 @@ async fn time_out(session: &Session, goal: &Goal, progress: &Progress) -> Result
     let replayed = async {
         sleep(REPLAY_DELAY).await;
         let known = progress.unmet_through.borrow().unwrap_or(revision);
-        match replay::was_met(goal, &session.client, known, revision).await {
+        match discovery::was_met(&session.client, &goal.range, &goal.condition, known, revision)
+            .await
+        {
             Ok(was_met) => was_met,
             // The watch may still succeed.
             Err(_) => std::future::pending().await,
@@ -168,16 +162,11 @@ impl Goal {
         let response = client.range(request).await.map_err(failed)?;
 
         let revision = response.header.unwrap_or_default().revision;
-        Ok(if self.holds_for(response.kvs.first()) { State::Met } else { State::UnmetAt(revision) })
-    }
-
-    /// Whether the condition holds, given the first key of the range.
-    fn holds_for(&self, first: Option<&KeyValue>) -> bool {
-        match &self.condition {
-            Condition::Exists => first.is_some(),
-            Condition::HasValue(value) => first.is_some_and(|pair| pair.value == *value),
-            Condition::Absent => first.is_none(),
-        }
+        Ok(if self.condition.holds_for(response.kvs.first()) {
+            State::Met
+        } else {
+            State::UnmetAt(revision)
+        })
     }
 
     /// Follows the changes after a revision. Returns `true` when the condition is met, and `false`

@@ -8,8 +8,8 @@
 //! Invariants: every key that is written has a lease or a TTL, except the marker of a service.
 //! Source:     discovery.md.
 //!
-//! Reading order: `listing`, `changes`, `v2_keys`, `which_api` (reading); `entry`, `registrar`
-//! (writing); `address`, `check`, `health`, `roster` (what to register, and when).
+//! Reading order: `listing`, `changes`, `v2_keys`, `replay`, `which_api` (reading); `entry`,
+//! `registrar` (writing); `address`, `check`, `health`, `roster` (what to register, and when).
 
 mod address;
 mod changes;
@@ -19,6 +19,7 @@ mod health;
 mod listing;
 mod outage;
 mod registrar;
+mod replay;
 mod roster;
 mod v2_keys;
 mod which_api;
@@ -31,5 +32,6 @@ pub use health::{Checks, Thresholds};
 pub use listing::{Change, Follower, Listing, Overview};
 pub use outage::Symptom;
 pub use registrar::{LimitError, RefusedError, Registrar, Timing};
+pub use replay::{Condition, was_met};
 pub use roster::{Candidate, Notice, Roster};
 pub use which_api::{UnreadV2, V2Holds, Verdict, has_changes, is_refusal, v3_has_keys};

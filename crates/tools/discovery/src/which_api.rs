@@ -8,6 +8,8 @@ use etch_client::etcdserverpb::RangeRequest;
 use etch_client::history::ChangesRequest;
 use etch_client::{Client, Code, Error, ErrorKind, v2};
 
+use crate::replay::{Condition, was_met};
+
 /// What v2 holds, seen from one command or one path of a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum V2Holds {
@@ -53,28 +55,48 @@ pub async fn v3_has_keys(client: &Client, key: &[u8]) -> Result<bool, Error> {
         keys_only: true,
         ..RangeRequest::default()
     };
-    match client.range(everything).await {
+    let revision = match client.range(everything).await {
         Ok(found) if !found.kvs.is_empty() => return Ok(true),
         Ok(_) if key.is_empty() => return Ok(false),
-        Ok(_) => {}
+        Ok(found) => found.header.unwrap_or_default().revision,
         Err(error) if is_refusal(&error) => return Ok(true),
         Err(error) => return Err(error),
-    }
+    };
 
     let request = ChangesRequest { key: key.to_vec().into(), ..ChangesRequest::default() };
-    Ok(has_changes(client, request).await)
+    if let Some(has_changes) = has_changes(client, request).await? {
+        return Ok(has_changes);
+    }
+
+    // Go's etcd lists no changes, so its earlier revisions are read. The first one has no keys.
+    let range = RangeRequest { key: key.to_vec().into(), ..RangeRequest::default() };
+    was_met(client, &range, &Condition::Exists, 1, revision).await
 }
 
-/// Whether the cluster knows a change that matches. Go's etcd knows none.
-pub async fn has_changes(client: &Client, mut request: ChangesRequest) -> bool {
+/// Whether the cluster knows a change that matches. Returns `None` if the member does not list
+/// changes: it runs Go's etcd, refuses the user, or has that API turned off.
+///
+/// # Errors
+/// Fails if no member responds in time.
+pub async fn has_changes(
+    client: &Client,
+    mut request: ChangesRequest,
+) -> Result<Option<bool>, Error> {
     request.limit = 1;
-    while let Ok(Some(page)) = client.changes(request.clone()).await {
+    loop {
+        let page = match client.changes(request.clone()).await {
+            Ok(Some(page)) => page,
+            Ok(None) => return Ok(None),
+            Err(error) if is_refusal(&error) || error.code() == Some(Code::FailedPrecondition) => {
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
         if !page.changes.is_empty() || page.next.is_none() {
-            return !page.changes.is_empty();
+            return Ok(Some(!page.changes.is_empty()));
         }
         request.before = page.next;
     }
-    false
 }
 
 /// Whether v3 has refused the user, rather than the request.

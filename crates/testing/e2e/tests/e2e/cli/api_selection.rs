@@ -99,7 +99,10 @@ fn check_grid((_cluster, shell): (Cluster, Shell), auth: Auth) {
         let may_read_v2 = matches!(auth, Auth::Off | Auth::V2AsRoot);
         for (api, held) in [("2", if may_read_v2 { in_v2 } else { "" }), ("3", in_v3)] {
             for command in &COMMANDS[..3] {
-                let line = format!("D=/app/{row}; {login} ETCDCTL_API={api} etcdctl {command}");
+                // Go's members cannot list hidden names.
+                let skip = if (api, *command) == ("2", "export $D") { "--skip-hidden" } else { "" };
+                let line =
+                    format!("D=/app/{row}; {login} ETCDCTL_API={api} etcdctl {command} {skip}");
                 let stdout = shell.run(&line).stdout;
                 let value = ["old", "new"].into_iter().find(|value| stdout.contains(value));
                 if value != held.strip_prefix("$D/k ") {
@@ -151,10 +154,23 @@ fn leftovers_of_a_migration_are_never_shown_and_stop_mattering_when_v2_is_off() 
         assert_eq!(site.fails("etcdctl get /app/a", &["ETCDCTL_API"]).stdout, "");
         site.fails(template, &["-backend etcdv3"]);
     }
+    site.fails("etcdctl get --prefix /app/ --search old", &["ETCDCTL_API"]);
 
     site.restart(|spec| spec.set("enable-v2", "false"));
     assert_eq!(site.ok("etcdctl get /app/a"), "");
     assert_eq!(site.ok(template), "\n");
+}
+
+#[test]
+#[cfg(feature = "real")]
+fn a_key_that_was_deleted_from_v3_stays_deleted_on_members_of_go() {
+    let (_cluster, shell) = start(Program::GoEtcd34, &[("enable-v2", "true")]);
+    shell.ok("etcdctl set /moved old; etcdctl set /kept old; etcdctl put /moved old");
+    shell.ok("etcdctl del /moved; etcdctl lock /l true; etcdctl lock /l true");
+
+    let deleted = shell.run("etcdctl get /moved");
+    assert!(deleted.exit == Exit::Code(1) && deleted.stderr.contains("ETCDCTL_API"), "{deleted:?}");
+    assert_eq!(shell.ok("etcdctl get /kept"), "old\n");
 }
 
 #[test]

@@ -3,20 +3,46 @@
 
 use etch_client::etcdserverpb::request_op::Request;
 use etch_client::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
+use etch_client::mvccpb::KeyValue;
 use etch_client::{Client, Error, Status, response_op};
-
-use super::{Condition, Goal};
 
 /// etcd's default for `--max-txn-ops`.
 const READS_MAX: usize = 128;
 /// A larger response is dropped, and requested again with fewer reads.
 const RESPONSE_MAX_BYTES: usize = 16 << 20;
 
-/// Whether the condition held at a revision after `after`, up to `newest`. As for the watch, changes
-/// that have been compacted do not count.
-pub(super) async fn was_met(
-    goal: &Goal,
+/// A condition on the first key of a range.
+#[derive(Clone, Debug)]
+pub enum Condition {
+    /// The range has a key.
+    Exists,
+    /// The key has this value.
+    HasValue(Vec<u8>),
+    /// The range is empty.
+    Absent,
+}
+
+impl Condition {
+    /// Whether the condition holds for a range with this first key.
+    #[must_use]
+    pub fn holds_for(&self, first: Option<&KeyValue>) -> bool {
+        match self {
+            Self::Exists => first.is_some(),
+            Self::HasValue(value) => first.is_some_and(|pair| pair.value == *value),
+            Self::Absent => first.is_none(),
+        }
+    }
+}
+
+/// Whether `condition` held for `range` at a revision after `after`, up to `newest`. As for a watch,
+/// changes that have been compacted do not count.
+///
+/// # Errors
+/// Fails if the cluster refuses a read, or if no member responds in time.
+pub async fn was_met(
     client: &Client,
+    range: &RangeRequest,
+    condition: &Condition,
     after: i64,
     mut newest: i64,
 ) -> Result<bool, Error> {
@@ -24,7 +50,7 @@ pub(super) async fn was_met(
     while newest > after {
         let revisions: Vec<i64> = (after + 1..=newest).rev().take(reads).collect();
         let bytes_max = if reads > 1 { RESPONSE_MAX_BYTES } else { usize::MAX };
-        let outcome = client.with_response_limit(bytes_max).txn(reads_at(goal, &revisions)).await;
+        let outcome = client.with_response_limit(bytes_max).txn(reads_at(range, &revisions)).await;
 
         let responses = match outcome {
             Ok(response) => response.responses,
@@ -39,17 +65,17 @@ pub(super) async fn was_met(
 
         let mut responses = responses.into_iter().map(|it| it.response);
         for revision in revisions {
-            let Some(Some(response_op::Response::Range(range))) = responses.next() else {
+            let Some(Some(response_op::Response::Range(found))) = responses.next() else {
                 return Err(Status::internal("the response to a read is missing").into());
             };
-            let first = range.kvs.first();
-            if goal.holds_for(first) {
+            let first = found.kvs.first();
+            if condition.holds_for(first) {
                 return Ok(true);
             }
 
             // An existing key's revisions show how long it has been unchanged, so that period
             // is skipped. For a missing key, each revision has to be read.
-            let unmet_since = match (first, &goal.condition) {
+            let unmet_since = match (first, condition) {
                 (Some(pair), Condition::Absent) => pair.create_revision,
                 (Some(pair), _) => pair.mod_revision,
                 (None, _) => revision,
@@ -61,9 +87,9 @@ pub(super) async fn was_met(
     Ok(false)
 }
 
-fn reads_at(goal: &Goal, revisions: &[i64]) -> TxnRequest {
+fn reads_at(range: &RangeRequest, revisions: &[i64]) -> TxnRequest {
     let read = |revision: &i64| {
-        let range = RangeRequest { revision: *revision, ..goal.range.clone() };
+        let range = RangeRequest { revision: *revision, ..range.clone() };
         RequestOp { request: Some(Request::RequestRange(range)) }
     };
     TxnRequest { success: revisions.iter().map(read).collect(), ..TxnRequest::default() }
