@@ -26,7 +26,7 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
-use cli::{Call, Command, Stop, hint, note, print};
+use cli::{Call, Command, Stop, print};
 use etch_client::Reason;
 
 use self::arguments::{Arguments, FLAGS};
@@ -74,10 +74,6 @@ async fn transfer(arguments: &Arguments, text: &mut String) -> Result<()> {
     let source = source::read(arguments).await?;
     let plan = Plan::new(&source.nodes, &arguments.rules(), now_unix_ns());
     let mut report = Report::new(&source, &plan);
-    if !source.is_whole && !arguments.rules().skip_hidden {
-        note("keys whose names begin with _ are not copied, unless --hidden names them");
-        hint("only members that run etch list them, with auth for root; --data-dir has them all");
-    }
 
     let done = match (arguments.target(), &arguments.data_dir) {
         (None, Some(dir)) => move_into(dir, &source, &plan, arguments, &mut report).await,

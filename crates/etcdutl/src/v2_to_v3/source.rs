@@ -133,11 +133,15 @@ async fn read_cluster(arguments: &Arguments) -> Result<Source> {
             add_hidden(&mut source, &client, &names, how).await.context("read hidden v2 keys")?;
             source.is_whole = true;
         }
-        HiddenNames::Withheld if !has_chosen => bail!(
+        HiddenNames::Withheld | HiddenNames::Unknown if has_chosen => {}
+        HiddenNames::Withheld => bail!(
             "v2 has names that begin with _, which only root may list; pass --user root, \
              name them with --hidden, or leave them out with --skip-hidden"
         ),
-        HiddenNames::Withheld | HiddenNames::Unknown => {}
+        HiddenNames::Unknown => bail!(
+            "v2 may have names that begin with _, which only a member that runs etch can list; \
+             copy from --data-dir, name them with --hidden, or leave them out with --skip-hidden"
+        ),
     }
     Ok(source)
 }

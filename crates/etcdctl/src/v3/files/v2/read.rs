@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cli::{ElapsedTime, Stop, TlsFlags, connection_hint, escape, hint, note};
+use cli::{ElapsedTime, Stop, TlsFlags, connection_hint, escape};
 use datadir::Saved;
 use etch_client::v2::{Error, Get, Keys, Node, within};
 use etch_client::{HiddenNames, Reason};
@@ -105,8 +105,8 @@ impl Tree {
     }
 }
 
-/// Returns the nodes under a directory in the cluster, sorted and with the hidden ones. If those
-/// cannot be listed, says so.
+/// Returns the nodes under a directory in the cluster, sorted and with the hidden ones. Fails if
+/// those cannot be listed, unless the user wants them left out.
 pub(in crate::v3::files) async fn read_whole(
     session: &Session,
     prefix: &[u8],
@@ -117,23 +117,27 @@ pub(in crate::v3::files) async fn read_whole(
         return tree.read(prefix, &[]).await;
     }
 
-    match session.client.v2_hidden_names(&directory).await.map_err(session::failed)? {
-        HiddenNames::Listed(names) => {
-            tree.read(prefix, &Vec::from_iter(names.iter().map(String::as_bytes))).await
-        }
-        HiddenNames::Withheld => {
-            let text =
-                format!("{} has names that begin with _, which only root may list", escape(prefix));
-            Err(Stop::error(FAILED, text)
-                .with_hint("pass --user root, or --skip-hidden to leave them out"))
-        }
-        HiddenNames::Unknown => {
-            let nodes = tree.read(prefix, &[]).await?;
-            note("names that begin with _ are missing, if there are any");
-            hint("only members that run etch list them, over gRPC");
-            Ok(nodes)
-        }
-    }
+    let (cause, remedy) =
+        match session.client.v2_hidden_names(&directory).await.map_err(session::failed)? {
+            HiddenNames::Listed(names) => {
+                return tree
+                    .read(prefix, &Vec::from_iter(names.iter().map(String::as_bytes)))
+                    .await;
+            }
+            HiddenNames::Withheld => {
+                ("has names that begin with _, which only root may list", "pass --user root")
+            }
+            HiddenNames::Unknown => {
+                // An endpoint that is down cannot tell either, and needs another remedy.
+                tree.get(prefix, false).await.map_err(failed)?;
+                (
+                    "may have names that begin with _, which this endpoint cannot list",
+                    "use a member that runs etch",
+                )
+            }
+        };
+    let stop = Stop::error(FAILED, format!("{} {cause}", escape(prefix)));
+    Err(stop.with_hint(&format!("{remedy}, or pass --skip-hidden to leave them out")))
 }
 
 /// Returns the nodes under a directory in a snapshot, sorted and with the hidden ones.

@@ -70,8 +70,16 @@ fn between_running(source: Program, target: Option<Program>) {
         http::get(source.client(), "/v2/keys/?recursive=true&sorted=true").expect("GET").body;
     let from = format!("--endpoints={}", source.client_url());
     let to = target.as_ref().map(|etcd| format!("--target-endpoints={}", etcd.client_url()));
-    let arguments: Vec<&str> = std::iter::once(from.as_str()).chain(to.as_deref()).collect();
+    let plain: Vec<&str> = std::iter::once(from.as_str()).chain(to.as_deref()).collect();
     let client = e2e::Client::new(target.as_ref().unwrap_or(&source).client());
+
+    let mut arguments = plain.clone();
+    if !lists_hidden {
+        let refused = move_keys(&plain);
+        assert!(refused.exit == Exit::Code(1) && refused.stderr.contains("--skip-hidden"));
+        arguments.push("--skip-hidden");
+    }
+
     let dry = move_keys(&[&arguments[..], &["--dry-run"]].concat()).success();
     assert!(dry.contains(&format!("to be written: {total}\n")), "{dry}");
     let hidden = if lists_hidden { "hidden keys: 1\n" } else { "hidden keys: unknown\n" };
@@ -83,7 +91,7 @@ fn between_running(source: Program, target: Option<Program>) {
     let first = first.success();
     assert!(first.contains("empty directory: /none\n"), "{first}");
     assert_moved(&client, lists_hidden);
-    let hidden = [&arguments[..], &["--hidden=/a/_hidden"]].concat();
+    let hidden = [&plain[..], &["--hidden=/a/_hidden"]].concat();
     let second = move_keys(&hidden).success();
     assert!(second.contains(&format!("\nwritten: {} in", usize::from(!lists_hidden))), "{second}");
     assert_moved(&client, true);

@@ -10,7 +10,6 @@ fn an_export_has_the_hidden_keys_or_fails() {
     let is_whole = |site: &mut Operator, flags: &str| {
         let output = site.run(&format!("etcdctl export --v2 /app {flags}"));
         assert_eq!(output.code, 0, "{output}");
-        assert_eq!(output.stdout == whole, !output.stderr.contains("are missing"), "{output}");
         output.stdout == whole
     };
     assert!(is_whole(&mut site, ""));
@@ -29,7 +28,7 @@ fn an_export_has_the_hidden_keys_or_fails() {
     site.fails("etcdctl export --v2 /app", &["only root may list", "--skip-hidden"]);
     assert_eq!(site.ok("etcdctl export --v2 /app --skip-hidden"), "a: 1\n");
     let plain = site.run("etcdctl export --v2 /app/_d/_e");
-    assert!(plain.stdout == "f: 2\n" && !plain.stderr.contains("missing"), "{plain}");
+    assert!(plain.stdout == "f: 2\n", "{plain}");
     site.fails("etcdutl v2-to-v3 --endpoints $ETCDCTL_ENDPOINTS", &["only root may list"]);
 
     // The users of v2 need no login in v3.
@@ -37,4 +36,23 @@ fn an_export_has_the_hidden_keys_or_fails() {
     site.ok("etcdctl auth enable");
     assert!(is_whole(&mut site, "--user root:other"));
     site.fails("etcdctl export --v2 /app --user ann:pw", &["only root may list"]);
+}
+
+#[test]
+#[cfg(feature = "real")]
+fn members_of_go_cannot_give_a_whole_export() {
+    use e2e::{Cluster, Exit, Program, Shell};
+
+    let cluster =
+        Cluster::with_options("v2-whole-go", &[Program::GoEtcd34], &[("enable-v2", "true")]);
+    let home = cluster.directory().join("home");
+    let shell = Shell::new(home, Program::OurEtcdctl, &cluster.endpoints().join(","));
+    shell.ok("etcdctl set /app/a 1; etcdctl set /app/_b 2");
+
+    let refused = shell.run("etcdctl export --v2 /app");
+    assert!(
+        refused.exit == Exit::Code(1) && refused.stderr.contains("--skip-hidden"),
+        "{refused:?}"
+    );
+    assert!(shell.ok("etcdctl export --v2 /app --skip-hidden").contains("a: 1\n"));
 }
