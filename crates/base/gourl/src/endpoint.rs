@@ -140,15 +140,16 @@ impl EndpointUrl {
     }
 
     /// Checks the peer URLs in a request that adds or updates a member, and returns them as they
-    /// are stored.
+    /// are stored. Members before etcd 3.6 may be unable to apply a socket that is not named
+    /// `host:port`, so such a URL needs `takes_paths`.
     ///
     /// # Errors
     /// The list is empty, or the first [`UrlError`] in it.
-    pub fn check_peer_urls(texts: &[String]) -> Result<Vec<String>, UrlError> {
+    pub fn check_peer_urls(texts: &[String], takes_paths: bool) -> Result<Vec<String>, UrlError> {
         let check = |text: &String| {
             let url = Self::parse(text)?;
-            // A member of etcd 3.4 panics when it applies a socket that is not named `host:port`.
-            if url.scheme.is_unix() && (url.address.contains('/') || !url.address.contains(':')) {
+            let is_path = url.address.contains('/') || !url.address.contains(':');
+            if url.scheme.is_unix() && is_path && !takes_paths {
                 return Err(UrlError::HostPort(text.trim().to_owned()));
             }
             Ok(url.text)

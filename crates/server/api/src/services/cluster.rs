@@ -1,8 +1,8 @@
 //! The Cluster service. The headers of its responses have no revision.
 
 use gourl::EndpointUrl;
-use membership::Member;
 use membership::strict::Rule;
+use membership::{ClusterVersion, Member};
 use proto::etcdserverpb as pb;
 use types::{EtcdError, NodeId, Revision};
 
@@ -13,7 +13,7 @@ pub(crate) async fn add(
     call: &mut Call,
     request: pb::MemberAddRequest,
 ) -> Result<pb::MemberAddResponse> {
-    let urls = peer_urls(&request.peer_urls)?;
+    let urls = peer_urls(call, &request.peer_urls)?;
     let (member, members) =
         call.handle().add_member(&urls, request.is_learner, Rule::Quorum).await?;
     call.subjects.iter_mut().for_each(|it| it.member = Some(member.id));
@@ -39,7 +39,7 @@ pub(crate) async fn update(
     call: &mut Call,
     request: pb::MemberUpdateRequest,
 ) -> Result<pb::MemberUpdateResponse> {
-    let urls = peer_urls(&request.peer_urls)?;
+    let urls = peer_urls(call, &request.peer_urls)?;
     let members = call.handle().update_member(NodeId(request.id), &urls).await?;
     Ok(pb::MemberUpdateResponse {
         header: Some(call.header(Revision::ZERO)),
@@ -70,8 +70,9 @@ pub(crate) async fn promote(
     })
 }
 
-fn peer_urls(texts: &[String]) -> Result<Vec<String>> {
-    Ok(EndpointUrl::check_peer_urls(texts).map_err(|_| EtcdError::MemberBadURLs)?)
+fn peer_urls(call: &Call, texts: &[String]) -> Result<Vec<String>> {
+    let takes_paths = call.handle().membership().version >= Some(ClusterVersion::V3_6);
+    Ok(EndpointUrl::check_peer_urls(texts, takes_paths).map_err(|_| EtcdError::MemberBadURLs)?)
 }
 
 fn messages(members: &[Member]) -> Vec<pb::Member> {

@@ -43,7 +43,8 @@ where
 
 pub(crate) fn from_json(body: &[u8]) -> Result<Vec<String>, String> {
     let texts = texts(read::parse(body)?)?;
-    let mut urls = EndpointUrl::check_peer_urls(&texts).map_err(|error| error.to_string())?;
+    let mut urls =
+        EndpointUrl::check_peer_urls(&texts, false).map_err(|error| error.to_string())?;
     urls.sort_unstable();
     Ok(urls)
 }

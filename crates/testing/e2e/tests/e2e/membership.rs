@@ -24,6 +24,7 @@ mod promotion;
 mod recoveries;
 #[cfg(feature = "slow")]
 mod resize;
+mod socket_paths;
 #[cfg(feature = "real")]
 mod srv_discovery;
 #[cfg(feature = "slow")]
