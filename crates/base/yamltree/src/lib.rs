@@ -19,6 +19,10 @@ pub use tree::{Builder, Content, Field, Node, decode_base64};
 
 /// Maximum nesting of maps and lists. It keeps the recursion within the stack.
 pub const DEPTH_MAX: usize = 100;
+/// Maximum number of nodes that the aliases of a file may repeat. Go's limit is similar.
+pub const ALIASED_NODES_MAX: usize = 1_000_000;
+/// Maximum size of the names and values that the aliases of a file may repeat.
+pub const ALIASED_BYTES_MAX: usize = 128 << 20;
 
 /// What a tree may hold. The sizes count with all aliases expanded.
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +49,8 @@ pub enum Problem {
     TooDeep,
     /// The tree exceeds its [`Limits`].
     TooLarge,
+    /// The aliases exceed [`ALIASED_NODES_MAX`] or [`ALIASED_BYTES_MAX`].
+    TooManyAliases,
     /// A map has this name twice.
     RepeatedName(String),
     /// A tag is not one of YAML's own.

@@ -75,9 +75,9 @@ impl<'a> Reader<'a> {
 
         let (anchor, content) = match event {
             Event::Alias(anchor) => {
-                self.builder.count(1, position)?;
                 // The parser rejects unknown anchors, so a missing one belongs to an enclosing node.
-                return self.anchors.get(&anchor).cloned().ok_or((position, Problem::TooDeep));
+                let node = self.anchors.get(&anchor).ok_or((position, Problem::TooDeep))?;
+                return self.builder.alias(node, position);
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let tag = self.tag(tag.as_deref(), position)?;

@@ -10,7 +10,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use textfile::Position;
 
-use crate::{DEPTH_MAX, Error, Limits, Problem};
+use crate::{ALIASED_BYTES_MAX, ALIASED_NODES_MAX, DEPTH_MAX, Error, Limits, Problem};
 
 /// Accepts what browsers accept, so that the console and this crate agree.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -59,6 +59,7 @@ pub struct Field {
 #[derive(Clone, Copy, Default)]
 struct Size {
     keys: usize,
+    nodes: usize,
     /// A lower bound for the names under the node and their values.
     bytes: usize,
     depth: usize,
@@ -118,13 +119,15 @@ pub fn decode_base64(text: &str) -> Option<Bytes> {
 pub struct Builder {
     limits: Limits,
     nodes: usize,
+    /// What the aliases so far stand for.
+    aliased: Size,
 }
 
 impl Builder {
     /// Begins a file.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
-        Self { limits, nodes: 0 }
+        Self { limits, nodes: 0, aliased: Size::default() }
     }
 
     /// Creates a node.
@@ -140,9 +143,9 @@ impl Builder {
         }
 
         let size = match &content {
-            Content::Null => Size { keys: 1, bytes: 0, depth: 0 },
-            Content::Text(text) => Size { keys: 1, bytes: text.len(), depth: 0 },
-            Content::Binary(bytes) => Size { keys: 1, bytes: bytes.len(), depth: 0 },
+            Content::Null => Size::scalar(0),
+            Content::Text(text) => Size::scalar(text.len()),
+            Content::Binary(bytes) => Size::scalar(bytes.len()),
             Content::List(items) => Size::of(items.iter().map(|item| (1, item.size))),
             Content::Map(fields) => {
                 Size::of(fields.iter().map(|field| (field.name.len(), field.value.size)))
@@ -157,6 +160,17 @@ impl Builder {
         Ok(Rc::new(Node { position, content, size }))
     }
 
+    /// Repeats a node. The limits of a tree alone would let a few lines take a gigabyte.
+    pub(crate) fn alias(&mut self, node: &Rc<Node>, position: Position) -> Result<Rc<Node>, Error> {
+        self.count(1, position)?;
+        self.aliased.nodes += node.size.nodes;
+        self.aliased.bytes += node.size.bytes;
+        if self.aliased.nodes > ALIASED_NODES_MAX || self.aliased.bytes > ALIASED_BYTES_MAX {
+            return Err((position, Problem::TooManyAliases));
+        }
+        Ok(Rc::clone(node))
+    }
+
     /// Accounts for memory that is about as large as this number of nodes.
     pub(crate) fn count(&mut self, nodes: usize, position: Position) -> Result<(), Error> {
         self.nodes += nodes;
@@ -165,6 +179,10 @@ impl Builder {
 }
 
 impl Size {
+    fn scalar(bytes: usize) -> Self {
+        Self { keys: 1, nodes: 1, bytes, depth: 0 }
+    }
+
     /// Adds up the children, each of which comes with the length of its name.
     fn of(children: impl Iterator<Item = (usize, Self)>) -> Self {
         let mut total = Self::default();
@@ -172,11 +190,12 @@ impl Size {
             let bytes = name_bytes.saturating_mul(child.keys).saturating_add(child.bytes);
             total.bytes = total.bytes.saturating_add(bytes);
             total.keys = total.keys.saturating_add(child.keys);
+            total.nodes += child.nodes;
             total.depth = total.depth.max(child.depth);
         }
 
-        // An empty list or map is a key too.
-        Self { keys: total.keys.max(1), bytes: total.bytes, depth: total.depth + 1 }
+        // The name of an empty list or map takes memory too.
+        Self { keys: total.keys.max(1), nodes: total.nodes + 1, depth: total.depth + 1, ..total }
     }
 }
 

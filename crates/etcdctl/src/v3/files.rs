@@ -5,13 +5,14 @@
 //! Source:     docs/guides/settings.md; decision 0081.
 //!
 //! Reading order: `export`; `source`, `store`, `compare` and `preview`, from which `diff` is built;
-//! then `apply`, which writes with `v3` or `v2`.
+//! then `safeguards` and `apply`, which writes with `v3` or `v2`.
 
 mod apply;
 mod compare;
 mod diff;
 mod export;
 mod preview;
+mod safeguards;
 mod source;
 mod store;
 mod v2;

@@ -171,6 +171,13 @@ impl Operator {
     }
 }
 
+/// Returns the YAML export that has these lines of keys.
+#[must_use]
+pub fn exported(lines: &str) -> String {
+    let closing = "# end of export";
+    format!("# etcdctl export: incomplete without the line \"{closing}\"\n{lines}{closing}\n")
+}
+
 /// Returns the command in the hint with this purpose, such as `to undo`.
 #[must_use]
 #[track_caller]

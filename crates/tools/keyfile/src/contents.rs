@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 
-use crate::{BYTES_MAX, Error, KEYS_MAX, Location, Problem, name};
+use crate::layers::{Container, Shape};
+use crate::{BYTES_MAX, Error, KEYS_MAX, Location, Problem, Skipped, name};
 
 /// How the names in a source become keys.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,12 +33,15 @@ pub struct Entry {
 pub struct Contents {
     /// The entries, sorted by key. No key occurs twice.
     pub entries: Vec<Entry>,
-    /// The number of a listing's keys that were left out because they had a lease.
+    /// The keys of all that was left out.
+    pub skipped: Skipped,
+    /// The number of a listing's keys that were left out because they had a lease or were locks.
     pub leased: usize,
     /// A directory's hidden and backup files, which were left out. Git's own are not listed.
-    pub skipped: Vec<PathBuf>,
+    pub skipped_files: Vec<PathBuf>,
     /// A subdirectory with nothing in it, such as a submodule that is not checked out.
     pub empty_directory: Option<PathBuf>,
+    pub(crate) containers: Vec<Container>,
 }
 
 /// What a name in a source is relative to.
@@ -105,6 +109,35 @@ impl<'a> Collector<'a> {
             Err(problem) => return Err(Error { location, problem }),
         }
         Ok(())
+    }
+
+    /// Records a map or list, whose entries begin at the index `first`.
+    pub(crate) fn add_container(&mut self, path: &str, shape: Shape, first: usize) {
+        // The container may be the prefix itself, or above it. Its entries are checked on their own.
+        let key_of = |path: &str| self.key(&name::unescape(path), self.kind_of(path));
+        let Ok(mut key) = key_of(path).or_else(|_| key_of(&format!("{path}/"))) else { return };
+
+        // A copy for each level of a deep tree could take more memory than all keys.
+        if let Some(entry) = self.contents.entries.get(first)
+            && entry.key.starts_with(&key)
+        {
+            key = entry.key.slice(..key.len());
+        }
+        self.contents.containers.push(Container { key, shape });
+    }
+
+    /// Leaves out a key of a listing. Without its lease, a lock or a registration would stay for ever.
+    pub(crate) fn skip_leased(&mut self, name: &[u8], kind: NameKind) {
+        self.contents.leased += 1;
+        self.contents.skipped.keys.extend(self.key(name, kind));
+    }
+
+    /// Leaves out a file, or a directory with all that is in it.
+    pub(crate) fn skip_tree(&mut self, name: &[u8]) {
+        let key = self.key(name, NameKind::Relative);
+        let prefix = self.key(&[name, b"/"].concat(), NameKind::Relative);
+        self.contents.skipped.keys.extend(key);
+        self.contents.skipped.prefixes.extend(prefix);
     }
 
     fn key(&self, name: &[u8], kind: NameKind) -> Result<Bytes, Problem> {

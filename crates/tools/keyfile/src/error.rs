@@ -3,6 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 
+use yamltree::{ALIASED_BYTES_MAX, ALIASED_NODES_MAX};
+
+use crate::export::CLOSING;
 use crate::{BYTES_MAX, DEPTH_MAX, KEYS_MAX, Position};
 
 /// The part of a source that an entry or a problem comes from.
@@ -35,6 +38,27 @@ pub enum Problem {
     /// The file has nothing but white space and comments.
     #[error("the file is empty; a file without keys is written as {{}}")]
     NoDocument,
+    /// The documents of a file are usually alternatives, such as profiles.
+    #[error(
+        "the file has a second YAML document; put each into a file of its own, and name those \
+         that apply"
+    )]
+    SeveralDocuments,
+    /// The file begins as an export, but lacks the last line of one.
+    #[error(
+        "the export is cut off, because the line \"{CLOSING}\" is missing; copy or export it \
+         again, or restore that line if you removed it"
+    )]
+    Unfinished,
+    /// The file has the metadata of SOPS.
+    #[error(
+        "SOPS has encrypted this file; decrypt it, as in <(sops -d FILE), or to store the \
+         ciphertext, make it a value in a YAML file"
+    )]
+    Encrypted,
+    /// The file is a response of the v2 API, or a part of one.
+    #[error("this is a listing of the v2 API, which may lack keys; use `etcdctl export --v2`")]
+    V2Listing,
     /// The parser's message.
     #[error("invalid YAML: {0}; check the indentation, quotes and brackets up to here")]
     BadYaml(String),
@@ -77,6 +101,12 @@ pub enum Problem {
         BYTES_MAX >> 20
     )]
     TooLarge,
+    /// A short file stands for very much.
+    #[error(
+        "aliases repeat more than {ALIASED_NODES_MAX} values or {} MiB; split the keys by prefix",
+        ALIASED_BYTES_MAX >> 20
+    )]
+    TooManyAliases,
     /// The output of `get -w json` lacks some of the keys in its range.
     #[error("the listing is cut off; list the keys again without --limit or a filter")]
     CutOff,
@@ -106,6 +136,12 @@ pub enum Problem {
     /// The directory contains a pipe, a socket or a device.
     #[error("neither a regular file nor a directory; remove it")]
     SpecialFile,
+    /// A symbolic link leads to something that the user has not named.
+    #[error(
+        "a symbolic link leads out of the sources, or into .git; remove it, or name the \
+         directory of its target with --link-root"
+    )]
+    EscapingLink,
     /// The kubelet has replaced the files of a ConfigMap or Secret.
     #[error("the volume was updated while it was read; run the command again")]
     Updated,
@@ -128,6 +164,7 @@ impl From<yamltree::Error> for Error {
             yamltree::Problem::NestedName => Problem::NestedName,
             yamltree::Problem::TooDeep => Problem::TooDeep,
             yamltree::Problem::TooLarge => Problem::TooLarge,
+            yamltree::Problem::TooManyAliases => Problem::TooManyAliases,
             yamltree::Problem::RepeatedName(name) => Problem::RepeatedKey(name),
             yamltree::Problem::UnknownTag => Problem::UnknownTag,
             yamltree::Problem::OddIndentation => Problem::OddIndentation,

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::flatten::BASE64_FIELD;
 use crate::name::{self, is_visible};
-use crate::{BYTES_MAX, Format, KEYS_MAX, Problem};
+use crate::{BYTES_MAX, Error, Format, KEYS_MAX, Position, Problem};
 
 /// YAML allows 1,024 characters before a colon. A longer name needs the form `? name`.
 const SIMPLE_NAME_MAX_BYTES: usize = 1000;
@@ -15,8 +15,12 @@ const SIMPLE_NAME_MAX_BYTES: usize = 1000;
 const PLAIN_DIGITS_MAX: usize = 15;
 /// Words that other tools read as booleans or null, in any case.
 const KEYWORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
-/// Room for the brackets and newlines that end a file.
-const END_MAX_BYTES: usize = 3;
+/// YAML that is cut off is often still valid. So an export begins with a comment that announces
+/// its last line. Other readers ignore both.
+const OPENING: &str = "# etcdctl export: incomplete without the line \"# end of export\"";
+pub(crate) const CLOSING: &str = "# end of export";
+/// Room for what ends a file.
+const END_MAX_BYTES: usize = CLOSING.len() + 1;
 
 /// A file that is being written, in memory.
 pub struct Export {
@@ -62,7 +66,7 @@ impl Export {
     pub fn finish(self) -> String {
         match self.format {
             _ if self.keys == 0 => "{}\n".to_owned(),
-            Format::Yaml => self.text,
+            Format::Yaml => self.text + CLOSING + "\n",
             Format::Json => self.text + "\n}\n",
         }
     }
@@ -93,6 +97,10 @@ impl Export {
     }
 
     fn add_yaml(&mut self, name: &str, value: &[u8]) {
+        if self.keys == 0 {
+            let _ = writeln!(self.text, "{OPENING}");
+        }
+
         let mut name = one_line(name);
         if name.len() > SIMPLE_NAME_MAX_BYTES {
             name = format!("? {name}\n");
@@ -104,6 +112,23 @@ impl Export {
             Err(_) => format!("!!binary {}", BASE64.encode(value)),
         };
         let _ = writeln!(self.text, "{name}: {value}");
+    }
+}
+
+/// Fails if a file has the first line of an export without the last one. Both may be anywhere,
+/// because people add lines before and after them, and join files.
+pub(crate) fn check_complete(text: &str) -> Result<(), Error> {
+    let numbers_of = |wanted: &'static str| {
+        let lines = text.lines().zip(1..);
+        lines.filter(move |(line, _)| line.trim_end() == wanted).map(|(_, number)| number)
+    };
+
+    let openings: Vec<usize> = numbers_of(OPENING).collect();
+    match openings.last() {
+        Some(&line) if numbers_of(CLOSING).count() < openings.len() => {
+            Err(Problem::Unfinished.at(Position { line, column: 1 }))
+        }
+        _ => Ok(()),
     }
 }
 

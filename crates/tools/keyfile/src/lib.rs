@@ -9,7 +9,8 @@
 //! Source:     docs/format/key-files.md.
 //!
 //! Reading order: `contents` (the result), `export`, `name`; then the stages of reading a file:
-//! `yamltree` or `json`, and `flatten` or `listing`; then `directory`.
+//! `yamltree` or `json`, and `flatten` or `listing`; then `directory` with `links`;
+//! then `layers`.
 
 mod contents;
 mod directory;
@@ -17,13 +18,19 @@ mod error;
 mod export;
 mod flatten;
 mod json;
+mod layers;
+mod links;
 mod listing;
 mod name;
+mod skipped;
+mod sops;
 
 pub use contents::{Contents, Entry, Naming};
-pub use directory::read_directory;
+pub use directory::{Hidden, read_directory};
 pub use error::{Error, Location, Problem};
 pub use export::Export;
+pub use links::Roots;
+pub use skipped::Skipped;
 pub use textfile::Position;
 
 use contents::Collector;
@@ -57,6 +64,7 @@ pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result
         return Err(Problem::TooLarge.into());
     }
     let text = textfile::decode(bytes).map_err(|error| Problem::UnknownEncoding.at(error.0))?;
+    export::check_complete(&text)?;
 
     let has_bracket = text.trim_start().starts_with(['{', '[']);
     let is_json = match format {
@@ -72,22 +80,25 @@ pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result
         error.map_or(Ok(documents), Err)?
     };
 
-    // A failed command before a pipe or a redirection leaves such a file.
-    if documents.is_empty() {
-        return Err(Problem::NoDocument.into());
-    }
+    let document = match &documents[..] {
+        [only] => only,
+        // A failed command before a pipe or a redirection leaves such a file.
+        [] => return Err(Problem::NoDocument.into()),
+        [_, second, ..] => return Err(Problem::SeveralDocuments.at(second.position)),
+    };
 
     let mut collector = Collector::new(naming);
-    for document in documents {
-        match &document.content {
-            Content::List(entries) => listing::add_consul(entries, &mut collector)?,
-            Content::Map(_) if listing::is_range_response(&document) => {
-                listing::add_range_response(&document, &mut collector)?;
-            }
-            Content::Map(_) => flatten::add_fields(&document, &mut collector)?,
-            Content::Null | Content::Text(_) | Content::Binary(_) => {
-                return Err(Problem::NoObject.at(document.position));
-            }
+    match &document.content {
+        Content::List(entries) => listing::add_consul(entries, &mut collector)?,
+        Content::Map(_) if listing::is_range_response(document) => {
+            listing::add_range_response(document, &mut collector)?;
+        }
+        Content::Map(_) if listing::is_v2(document) => {
+            return Err(Problem::V2Listing.at(document.position));
+        }
+        Content::Map(_) => flatten::add_fields(document, &mut collector)?,
+        Content::Null | Content::Text(_) | Content::Binary(_) => {
+            return Err(Problem::NoObject.at(document.position));
         }
     }
     collector.finish()

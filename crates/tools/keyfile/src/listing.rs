@@ -1,4 +1,5 @@
-//! Reads the listings of other commands: `etcdctl get -w json` and `consul kv export`.
+//! Reads the listings of other commands, `etcdctl get -w json` and `consul kv export`, and
+//! recognizes those of v2.
 
 use std::rc::Rc;
 
@@ -11,6 +12,19 @@ use crate::{Error, Location, Problem};
 
 /// The fields of a response that has no keys.
 const EMPTY_RESPONSE_FIELDS: [&str; 3] = ["header", "count", "more"];
+/// The flags of Consul's locks and semaphores, which are their only trace in an export.
+const CONSUL_LOCK_FLAGS: [&str; 2] = ["3304740253564472344", "16210313421097356768"];
+
+/// Whether a document is a response of the v2 API, or a directory from one. Such a listing lacks
+/// hidden names, and does not show whether it was recursive, so it cannot stand for the keys.
+pub(crate) fn is_v2(document: &Node) -> bool {
+    let is_node = |node: &Node| node.field("dir").or(node.field("modifiedIndex")).is_some();
+    let is_response =
+        document.field("node").is_some_and(is_node) && document.field("action").is_some();
+
+    let is_list = |node: &Node| matches!(node.content, Content::List(_));
+    is_response || (document.field("nodes").is_some_and(is_list) && document.field("dir").is_some())
+}
 
 /// Whether a document is the output of `get -w json`, and not settings with a field `header`.
 pub(crate) fn is_range_response(document: &Node) -> bool {
@@ -58,9 +72,8 @@ pub(crate) fn add_range_response(
         let key = base64(pair.field("key").ok_or_else(|| Problem::NoObject.at(pair.position))?)?;
         let value = decode(pair.field("value"))?;
 
-        // Without its lease, a lock or a registration would stay for ever.
         if pair.field("lease").is_some_and(|lease| lease.text() != Some("0")) {
-            collector.contents.leased += 1;
+            collector.skip_leased(&key, NameKind::Full);
         } else {
             collector.add(&key, NameKind::Full, value, Location::At(pair.position))?;
         }
@@ -71,10 +84,22 @@ pub(crate) fn add_range_response(
 /// Consul's command writes the field names in lower case, and its HTTP API with capitals.
 pub(crate) fn add_consul(entries: &[Rc<Node>], collector: &mut Collector<'_>) -> Result<(), Error> {
     for entry in entries {
+        // The nodes of v2 have a key and a value too, but the value is not Base64.
+        if entry.field("modifiedIndex").is_some() {
+            return Err(Problem::V2Listing.at(entry.position));
+        }
+
         let field = |lower, capital| entry.field(lower).or_else(|| entry.field(capital));
         let Some(name) = field("key", "Key").and_then(Node::text) else {
             return Err(Problem::NoObject.at(entry.position));
         };
+        let session = field("session", "Session").and_then(Node::text).unwrap_or_default();
+        if !session.is_empty() || field("flags", "Flags").and_then(Node::text).is_some_and(is_lock)
+        {
+            collector.skip_leased(name.as_bytes(), NameKind::Consul);
+            continue;
+        }
+
         let encoded = field("value", "Value");
         let value = decode(encoded)?;
 
@@ -98,6 +123,12 @@ pub(crate) fn add_consul(entries: &[Rc<Node>], collector: &mut Collector<'_>) ->
         }
     }
     Ok(())
+}
+
+/// Compares as floating-point numbers, because `jq` and browsers round them.
+fn is_lock(flags: &str) -> bool {
+    let rounded = |text: &str| text.parse().ok().map(f64::to_bits);
+    CONSUL_LOCK_FLAGS.into_iter().any(|lock| rounded(lock) == rounded(flags))
 }
 
 /// Both tools omit an empty value.

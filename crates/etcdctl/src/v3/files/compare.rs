@@ -76,6 +76,7 @@ impl Extras<'_> {
 /// Merges the sorted entries of a source with the sorted pages of the store.
 pub(super) struct Comparison<'a> {
     entries: Peekable<slice::Iter<'a, Entry>>,
+    wanted: &'a Wanted,
     extras: Extras<'a>,
     report: &'a mut dyn Report,
     /// The number of keys that only the store has, and that were not reported.
@@ -84,7 +85,7 @@ pub(super) struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     pub(super) fn new(wanted: &'a Wanted, extras: Extras<'a>, report: &'a mut dyn Report) -> Self {
-        Self { entries: wanted.entries.iter().peekable(), extras, report, ignored: 0 }
+        Self { entries: wanted.entries.iter().peekable(), wanted, extras, report, ignored: 0 }
     }
 
     pub(super) fn add_page(&mut self, page: &[Stored]) -> Result<(), Stop> {
@@ -99,6 +100,8 @@ impl<'a> Comparison<'a> {
                 Some(entry) => self.report.add(Difference::Changed(stored, entry))?,
                 // Locks and registrations under the prefix are not settings.
                 None if stored.is_leased => {}
+                // The source has something in this place that was not read.
+                None if self.wanted.skipped.contains(&stored.key) => {}
                 None if !self.extras.includes(&stored.key) => self.ignored += 1,
                 None => self.report.add(Difference::Extra(stored))?,
             }

@@ -3,9 +3,10 @@
 use cli::{Call, Command, Flag, Kind, Stop};
 
 use super::compare::Extras;
-use super::preview::{HIDE_VALUES, Preview};
-use super::source::{STRIP_PREFIX, TRIM_NEWLINE, Wanted};
+use super::preview::Preview;
+use super::source::{INCLUDE_HIDDEN, LINK_ROOT, STRIP_PREFIX, TRIM_NEWLINE, USAGE, Wanted};
 use super::{V2, v2, v3};
+use crate::v3::consent::{HIDE_VALUES, SHOW_VALUES};
 use crate::v3::session::{BAD_CONNECTION, Session};
 
 /// The exit code if there are differences, as for `diff(1)`.
@@ -13,7 +14,10 @@ const DIFFERENT: i32 = 1;
 
 const FLAGS: &[Flag] = &[
     Flag::new(&["ignore-extra"], Kind::Switch, "ignore keys that the source does not have"),
+    SHOW_VALUES,
     HIDE_VALUES,
+    INCLUDE_HIDDEN,
+    LINK_ROOT,
     STRIP_PREFIX,
     TRIM_NEWLINE,
     V2,
@@ -21,7 +25,7 @@ const FLAGS: &[Flag] = &[
 
 pub(crate) const COMMAND: Command = Command::new(
     "diff",
-    "<prefix> <file | directory | ->",
+    USAGE,
     "compare the keys under a prefix with a file",
     FLAGS,
     run,
@@ -29,7 +33,7 @@ pub(crate) const COMMAND: Command = Command::new(
 .with_full_name()
 .with_details(
     "Prints what `apply --prune` would change. Exits with 0 if nothing differs, with 1 if something\n\
-     does, and with a higher code after an error.",
+     does, and with a higher code after an error. Of several sources, the last one wins.",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {

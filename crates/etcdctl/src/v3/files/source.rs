@@ -1,14 +1,21 @@
-//! Reads the file, directory or standard input that `diff` and `apply` compare with the store.
+//! Reads the files, directories and standard input that `diff` and `apply` compare with the store.
 
 use std::fmt::Display;
-use std::io::{self, Read};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 
-use cli::{Call, ElapsedTime, Flag, Kind, Stop, escape, io_text, note};
-use keyfile::{BYTES_MAX, Contents, Entry, Format, Location, Naming, Problem};
+use bytes::Bytes;
+use cli::{Call, ElapsedTime, Flag, Kind, Stop, escape, hint, io_text, note};
+use keyfile::{
+    BYTES_MAX, Contents, Entry, Format, Hidden, Location, Naming, Problem, Roots, Skipped,
+};
 
 use super::{count_keys, v2, with_separator};
 use crate::v3::session::{BAD_ARGUMENTS, BAD_INPUT};
+
+pub(super) const USAGE: &str = "<prefix> <file | directory | ->...";
 
 pub(super) const STRIP_PREFIX: Flag = Flag::new(
     &["strip-prefix"],
@@ -20,59 +27,96 @@ pub(super) const TRIM_NEWLINE: Flag = Flag::new(
     Kind::Switch,
     "with a directory: remove the line end that editors add to each file",
 );
+pub(super) const INCLUDE_HIDDEN: Flag = Flag::new(
+    &["include-hidden"],
+    Kind::Switch,
+    "with a directory: also read names that begin with . or end with ~, except .git",
+);
+pub(super) const LINK_ROOT: Flag = Flag::new(
+    &["link-root"],
+    Kind::Path,
+    "also follow symbolic links into this directory; may be repeated",
+);
+pub(super) const PRUNE_FROM: Flag = Flag::new(
+    &["prune-from"],
+    Kind::Path,
+    "delete only those keys that this earlier version of the source had; repeat it for several",
+);
 
 const STANDARD_INPUT: &str = "-";
 /// The number of skipped files that are named.
 const SHOWN_FILES_MAX: usize = 5;
+/// Input is read in chunks of this size, so that binary data is noticed early.
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// The keys that should be under a prefix.
 pub(super) struct Wanted {
     pub(super) prefix: Vec<u8>,
     /// Sorted by key. For v2, they include all directories on the way to a key.
     pub(super) entries: Vec<Entry>,
-    pub(super) empty_directory: Option<PathBuf>,
+    pub(super) skipped: Skipped,
+    /// The sources, of which there is at least one. A later one wins.
+    pub(super) layers: Vec<Layer>,
+}
+
+/// One of the sources.
+pub(super) struct Layer {
+    /// As it was typed.
     path: PathBuf,
+    /// Sorted, and with those that later sources replace.
+    pub(super) keys: Vec<Bytes>,
+    /// Whether it has a key, map or list in common with the sources before it.
+    pub(super) is_overlapping: bool,
+    pub(super) empty_directory: Option<PathBuf>,
 }
 
 impl Wanted {
-    /// Reads the source in the second argument, for the prefix in the first.
+    /// Reads the sources in the arguments, for the prefix in the first.
     pub(super) fn read(call: &Call) -> Result<Self, Stop> {
-        super::expect_arguments(
-            call,
-            2,
-            "a prefix, and a file, a directory or - for standard input",
-        )?;
-        let path = PathBuf::from(&call.arguments[1]);
-        if call.flags.is("trim-newline") && !path.is_dir() {
+        let paths: Vec<PathBuf> = call.arguments.iter().skip(1).map(PathBuf::from).collect();
+        if paths.is_empty() {
+            let what = "a prefix, and files, directories or - for standard input";
+            return Err(Stop::error(BAD_ARGUMENTS, format!("{} takes {what}", call.name())));
+        }
+        if call.flags.is("trim-newline") && !paths.iter().any(|path| is_directory(path)) {
             return Err(Stop::error(BAD_ARGUMENTS, "--trim-newline works only with a directory"));
         }
-        Self::read_from(call, path)
+        Self::read_all(call, paths)
     }
 
-    /// Reads any source, with the prefix and the flags of the command.
-    pub(super) fn read_from(call: &Call, path: PathBuf) -> Result<Self, Stop> {
-        let prefix = super::prefix(call)?;
-        let is_directory = path != Path::new(STANDARD_INPUT) && path.is_dir();
+    /// Reads the sources that `--prune-from` names.
+    pub(super) fn read_earlier(call: &Call) -> Result<Option<Self>, Stop> {
+        let paths: Vec<PathBuf> =
+            call.flags.texts("prune-from").iter().map(PathBuf::from).collect();
+        if paths.is_empty() { Ok(None) } else { Self::read_all(call, paths).map(Some) }
+    }
 
+    fn read_all(call: &Call, paths: Vec<PathBuf>) -> Result<Self, Stop> {
+        let prefix = super::prefix(call)?;
         let strip = with_separator(&call.flags.bytes("strip-prefix"));
         let strip = call.flags.is_given("strip-prefix").then_some(&strip[..]);
         let naming = Naming { prefix: &prefix, strip };
-        let contents = if is_directory {
-            ElapsedTime::show("reading").during(keyfile::read_directory(&path, naming))
-        } else {
-            read_file(&path, naming)
-        };
-        let contents = contents.map_err(|error| match &error.problem {
-            Problem::Io(cause) => invalid(&path, &error.location, io_text(cause)),
-            problem => invalid(&path, &error.location, problem),
-        })?;
-        remark(&contents);
+        let roots = roots(call, &paths)?;
 
-        let Contents { entries, empty_directory, .. } = contents;
-        let mut wanted = Self { prefix, entries, empty_directory, path };
-        if call.flags.is("trim-newline") {
-            wanted.entries.iter_mut().for_each(trim_newline);
+        let mut all = Contents::default();
+        let mut layers = Vec::new();
+        for path in paths {
+            let mut contents =
+                read_one(call, &path, naming, &roots).map_err(|error| failed(&path, &error))?;
+            remark(&contents);
+
+            let keys = contents.entries.iter().map(|entry| entry.key.clone()).collect();
+            let empty_directory = contents.empty_directory.take();
+            let is_overlapping = if layers.is_empty() {
+                all = contents;
+                false
+            } else {
+                all.overlay(contents).map_err(|problem| failed(&path, &problem.into()))?
+            };
+            layers.push(Layer { path, keys, is_overlapping, empty_directory });
         }
+
+        let mut wanted = Self { prefix, entries: all.entries, skipped: all.skipped, layers };
         if call.flags.is("v2") {
             v2::check_and_add_directories(&mut wanted)?;
         }
@@ -90,25 +134,81 @@ impl Wanted {
         self.entries.get(next).is_some_and(|entry| entry.key.starts_with(directory))
     }
 
+    /// Returns an error that points at the entry for a key.
+    pub(super) fn invalid_key(&self, key: &[u8], text: &str) -> Stop {
+        let text = format!("{} {text}", escape(key));
+        let layer = self.layers.iter().rev().find(|layer| layer.has(key));
+        match (layer, self.find(key)) {
+            (Some(layer), Some(entry)) => layer.invalid(&entry.location, text),
+            _ => Stop::error(BAD_INPUT, text),
+        }
+    }
+}
+
+impl Layer {
     /// Returns an error that points at a part of the source.
     pub(super) fn invalid(&self, location: &Location, text: impl Display) -> Stop {
         invalid(&self.path, location, text)
     }
 
-    /// Returns an error that points at the entry for a key.
-    pub(super) fn invalid_key(&self, key: &[u8], text: &str) -> Stop {
-        let location = self.find(key).map_or(&Location::Whole, |entry| &entry.location);
-        self.invalid(location, format_args!("{} {text}", escape(key)))
+    /// Whether the source has this key, or something in this directory of v2.
+    fn has(&self, key: &[u8]) -> bool {
+        let next = self.keys.get(self.keys.partition_point(|own| own[..] < *key));
+        next.is_some_and(|next| next == key || (key.ends_with(b"/") && next.starts_with(key)))
     }
 }
 
+fn is_directory(path: &Path) -> bool {
+    path != Path::new(STANDARD_INPUT) && path.is_dir()
+}
+
+/// Checks the links in the paths of the sources, and returns where the links in them may lead.
+fn roots(call: &Call, paths: &[PathBuf]) -> Result<Roots, Stop> {
+    let mut roots = Roots::default();
+    for root in call.flags.texts("link-root") {
+        // A checkout may have replaced this directory with a link too.
+        let root = Path::new(&root);
+        let added = roots.check_path(root).and_then(|()| Ok(roots.add(root)?));
+        added.map_err(|problem| failed(root, &problem.into()))?;
+    }
+
+    let named = || paths.iter().filter(|path| *path != Path::new(STANDARD_INPUT));
+    for path in named() {
+        roots.check_path(path).map_err(|problem| failed(path, &problem.into()))?;
+    }
+    for path in named() {
+        // This fails for a pipe. A missing file is reported when it is read.
+        drop(roots.add(path));
+    }
+    Ok(roots)
+}
+
+fn read_one(
+    call: &Call,
+    path: &Path,
+    naming: Naming<'_>,
+    roots: &Roots,
+) -> Result<Contents, keyfile::Error> {
+    if !is_directory(path) {
+        return read_file(path, naming);
+    }
+
+    let hidden = if call.flags.is("include-hidden") { Hidden::Read } else { Hidden::Skipped };
+    let mut contents = ElapsedTime::show("reading")
+        .during(keyfile::read_directory(path, naming, hidden, roots))?;
+    if call.flags.is("trim-newline") {
+        contents.entries.iter_mut().for_each(trim_newline);
+    }
+    Ok(contents)
+}
+
 fn read_file(path: &Path, naming: Naming<'_>) -> Result<Contents, keyfile::Error> {
-    let bytes = if path == Path::new(STANDARD_INPUT) {
-        read_limited(io::stdin().lock())
+    let file = if path == Path::new(STANDARD_INPUT) {
+        io::stdin().as_fd().try_clone_to_owned().map(File::from)
     } else {
-        std::fs::File::open(path).and_then(read_limited)
+        File::open(path)
     };
-    let bytes = bytes.map_err(Problem::Io)?;
+    let bytes = read_limited(&file.map_err(Problem::Io)?)?;
 
     let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
     let format = match extension.to_str() {
@@ -119,11 +219,31 @@ fn read_file(path: &Path, naming: Naming<'_>) -> Result<Contents, keyfile::Error
     ElapsedTime::show("parsing").during(keyfile::parse(&bytes, format, naming))
 }
 
-/// Stops one byte past the limit, which is enough for the parser to reject endless input.
-fn read_limited(input: impl Read) -> io::Result<Vec<u8>> {
+/// Reads to the end, or until there is enough for the parser to reject the input.
+fn read_limited(file: &File) -> Result<Vec<u8>, Problem> {
+    if file.metadata()?.len() > BYTES_MAX as u64 {
+        return Err(Problem::TooLarge);
+    }
+
+    // A pipe has no size, and may be endless.
     let mut bytes = Vec::new();
-    input.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
+    loop {
+        let start = bytes.len();
+        let count = file.take(CHUNK_BYTES).read_to_end(&mut bytes)?;
+
+        // Text has no such pair, even in UTF-16.
+        let is_binary = bytes[start..].chunks_exact(2).any(|pair| pair == [0, 0]);
+        if (count as u64) < CHUNK_BYTES || is_binary || bytes.len() > BYTES_MAX {
+            return Ok(bytes);
+        }
+    }
+}
+
+fn failed(path: &Path, error: &keyfile::Error) -> Stop {
+    match &error.problem {
+        Problem::Io(cause) => invalid(path, &error.location, io_text(cause)),
+        problem => invalid(path, &error.location, problem),
+    }
 }
 
 fn invalid(path: &Path, location: &Location, text: impl Display) -> Stop {
@@ -142,14 +262,18 @@ fn invalid(path: &Path, location: &Location, text: impl Display) -> Stop {
 /// Says what was left out of the source.
 fn remark(contents: &Contents) {
     if contents.leased > 0 {
-        note(&format!("left out {} with a lease from the listing", count_keys(contents.leased)));
+        note(&format!(
+            "left out {} with a lease or lock from the listing",
+            count_keys(contents.leased)
+        ));
     }
 
-    if !contents.skipped.is_empty() {
-        let shown = contents.skipped.iter().take(SHOWN_FILES_MAX);
+    if !contents.skipped_files.is_empty() {
+        let shown = contents.skipped_files.iter().take(SHOWN_FILES_MAX);
         let names: Vec<_> = shown.map(|path| escape(path.as_os_str().as_encoded_bytes())).collect();
-        let more = if contents.skipped.len() > names.len() { ", …" } else { "" };
+        let more = if contents.skipped_files.len() > names.len() { ", …" } else { "" };
         note(&format!("left out hidden and backup files: {}{more}", names.join(", ")));
+        hint("their keys are neither written nor deleted; --include-hidden reads them");
     }
 }
 

@@ -32,8 +32,9 @@ pub(super) fn measure(run: &Run) -> Result<Samples> {
             sample.metrics.insert(Metric::Named(name), took);
         }
 
+        // The export also has two comments.
         let size_of = |name| fs::metadata(cluster.path(name)).map(|metadata| metadata.len());
-        ensure!(size_of("exported.yaml")? == size_of("source.yaml")?, "the export differs");
+        ensure!(size_of("exported.yaml")? > size_of("source.yaml")?, "the export is too short");
         Ok(sample)
     }))
 }

@@ -168,5 +168,15 @@ fn nesting_and_aliases_are_limited() {
     // Each line doubles the number of keys.
     let doubling = (1..60).map(|line| format!("a{line}: &a{line} [*a{0}, *a{0}]\n", line - 1));
     let text = format!("a0: &a0 x\n{}", doubling.collect::<String>());
-    assert!(matches!(problem(&text, Format::Yaml), Some(Problem::TooLarge)));
+    assert!(matches!(problem(&text, Format::Yaml), Some(Problem::TooManyAliases)));
+
+    let repeated = |value: &str, times| format!("a: &a {value}\nb: [{}]", "*a,".repeat(times));
+    let (wide, long) = (format!("[{}]", "1,".repeat(1000)), "x".repeat(100_000));
+    for value in [wide, long] {
+        assert!(problem(&repeated(&value, 20), Format::Yaml).is_none());
+        assert!(matches!(
+            problem(&repeated(&value, 1500), Format::Yaml),
+            Some(Problem::TooManyAliases)
+        ));
+    }
 }

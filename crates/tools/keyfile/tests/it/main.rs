@@ -2,6 +2,7 @@
 
 mod directories;
 mod files;
+mod layers;
 mod round_trip;
 
 use keyfile::Contents;

@@ -12,7 +12,7 @@ type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Fragments that mean something to YAML, to JSON, or to the reader.
 const FRAGMENTS: &str = "\n|\n|\n| |\t|\r|\0|a|b c|é|键|😀|\u{85}|\u{a0}|\u{2028}|\u{feff}|\u{ffff}|:|: |#| #|-|- |---|\
                          ...|?|'|\"|\\|\\n|\\x41|/|{|}|[|]|,|&|*|!|>|%|@|<<|~|null|no|010|1.10|0|\
-                         $base64|header|kvs";
+                         $base64|header|kvs|sops/mac|ENC[|{}|[]|# end of export";
 
 fn awkward_bytes() -> impl Strategy<Value = Vec<u8>> {
     let fragments: Vec<&str> = FRAGMENTS.split('|').chain(["|"]).collect();
@@ -71,6 +71,22 @@ proptest! {
 }
 
 #[test]
+fn an_export_that_is_cut_at_any_byte_is_refused_or_complete() {
+    let pairs = [("a", "é\n# end of export\n"), ("b", "# end of export"), ("c", "12"), ("d", "{}")];
+    let all: Pairs = pairs.map(|(key, value)| (key.into(), value.into())).into();
+
+    for pairs in [all, Pairs::new()] {
+        for format in [Format::Yaml, Format::Json] {
+            let text = export(format, b"", &pairs);
+            for length in 0..text.len() {
+                let read = parse(&text.as_bytes()[..length], None, Naming::default());
+                assert_eq!(read.is_ok(), length == text.len() - 1, "{length} bytes of {text}");
+            }
+        }
+    }
+}
+
+#[test]
 fn an_export_is_easy_to_edit() {
     let pairs: [(&[u8], &[u8]); 8] = [
         (b"/app/db/port", b"5432"),
@@ -84,8 +100,9 @@ fn an_export_is_easy_to_edit() {
     ];
     let pairs = pairs.map(|(key, value)| (key.to_vec(), value.to_vec())).into();
 
-    let expected = "db/port: 5432\ndb/url: postgres://db:5432/shop\nempty: \"\"\n\
+    let expected = "# etcdctl export: incomplete without the line \"# end of export\"\n\
+                    db/port: 5432\ndb/url: postgres://db:5432/shop\nempty: \"\"\n\
                     flags: '{\"dark\": true}'\nlogo: !!binary iVBORw==\n\
-                    motd: |\n  Hello,\n\n    world\nnorway: 'no'\nversion: '1.10'\n";
+                    motd: |\n  Hello,\n\n    world\nnorway: 'no'\nversion: '1.10'\n# end of export\n";
     assert_eq!(export(Format::Yaml, b"/app/", &pairs), expected);
 }

@@ -1,5 +1,6 @@
 //! Exports of the past, which are also the undo of v2.
 
+use e2e::operator::exported;
 use e2e::{Operator, Program};
 
 use super::exits;
@@ -11,7 +12,11 @@ fn earlier_states_are_exported_even_without_a_cluster() {
     site.ok("etcdctl put /app/a 1 && before=$(now) && etcdctl snapshot save saved.db");
     site.ok("etcdctl put /app/a 2");
     for flags in ["--rev 2", "--at $before"] {
-        assert_eq!(site.ok(&format!("etcdctl export /app/ {flags}")), "a: 1\n", "{flags}");
+        assert_eq!(
+            site.ok(&format!("etcdctl export /app/ {flags}")),
+            exported("a: 1\n"),
+            "{flags}"
+        );
     }
 
     site.wait_archived();
@@ -20,7 +25,11 @@ fn earlier_states_are_exported_even_without_a_cluster() {
     for (flags, expected) in
         [("saved.db", "a: 1\n"), ("$ARCHIVE --at $before", "a: 1\n"), ("$ARCHIVE", "a: 2\n")]
     {
-        assert_eq!(site.ok(&format!("etcdctl export /app/ --from {flags}")), expected, "{flags}");
+        assert_eq!(
+            site.ok(&format!("etcdctl export /app/ --from {flags}")),
+            exported(expected),
+            "{flags}"
+        );
     }
 }
 
@@ -36,7 +45,7 @@ fn a_recursive_delete_in_v2_is_undone_from_a_backup() {
     exits(&mut site, "etcdctl export --v2 /app --at $before", 128, &["--from"]);
     for source in ["saved.db", "$ARCHIVE --at $before"] {
         let file = site.ok(&format!("etcdctl export --v2 /app --from {source} | tee app.yaml"));
-        assert_eq!(file, "_hidden/key: 1\ndb/host: db1\njobs/: \"\"\n", "{source}");
+        assert_eq!(file, exported("_hidden/key: 1\ndb/host: db1\njobs/: \"\"\n"), "{source}");
     }
 
     site.ok(

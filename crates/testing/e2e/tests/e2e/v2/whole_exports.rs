@@ -1,12 +1,13 @@
 //! `export --v2` and the names that begin with `_`.
 
 use e2e::Operator;
+use e2e::operator::exported;
 
 #[test]
 fn an_export_has_the_hidden_keys_or_fails() {
     let mut site = Operator::start("settings-v2-whole", 1, &[("bcrypt-cost", "4")]);
     site.ok("export TMPDIR=$PWD; v2 set /app/a 1 && v2 set /app/_d/_e/f 2 && v2 mkdir /app/_none");
-    let whole = "_d/_e/f: 2\n_none/: \"\"\na: 1\n";
+    let whole = exported("_d/_e/f: 2\n_none/: \"\"\na: 1\n");
     let is_whole = |site: &mut Operator, flags: &str| {
         let output = site.run(&format!("etcdctl export --v2 /app {flags}"));
         assert_eq!(output.code, 0, "{output}");
@@ -26,9 +27,9 @@ fn an_export_has_the_hidden_keys_or_fails() {
 
     // A guest cannot list them, and is told so only if there are any.
     site.fails("etcdctl export --v2 /app", &["only root may list", "--skip-hidden"]);
-    assert_eq!(site.ok("etcdctl export --v2 /app --skip-hidden"), "a: 1\n");
+    assert_eq!(site.ok("etcdctl export --v2 /app --skip-hidden"), exported("a: 1\n"));
     let plain = site.run("etcdctl export --v2 /app/_d/_e");
-    assert!(plain.stdout == "f: 2\n", "{plain}");
+    assert!(plain.stdout == exported("f: 2\n"), "{plain}");
     site.fails("etcdutl v2-to-v3 --endpoints $ETCDCTL_ENDPOINTS", &["only root may list"]);
 
     // The users of v2 need no login in v3.
