@@ -2,6 +2,7 @@
 //!
 //! Source:     internals/mixed-versions.md.
 
+use gourl::EndpointUrl;
 use membership::{ClusterVersion, Release, announced_version};
 use proto::etcdserverpb::AlarmType;
 use proto::raftpb::Entry;
@@ -27,6 +28,7 @@ pub(super) fn of(facts: &Facts, target: Release) -> Findings {
         None => findings.check_for_etch(facts),
         Some(release) => {
             findings.check_versions_for_go(facts, release);
+            findings.check_urls_for_go(facts, release);
             findings.check_v2_for_go(facts, release);
         }
     }
@@ -159,6 +161,21 @@ impl Findings {
         }
     }
 
+    /// Each Go member parses the peer URLs of all members, and panics at one that it cannot.
+    fn check_urls_for_go(&mut self, facts: &Facts, release: ClusterVersion) {
+        let takes_paths = release >= ClusterVersion::V3_6;
+        for (member, _) in facts.members.iter().filter(|(it, _)| !it.peer_urls.is_empty()) {
+            if let Err(error) = EndpointUrl::check_peer_urls(&member.peer_urls, takes_paths) {
+                self.obstacles.push(format!(
+                    "member {} has a peer URL that is not safe for etcd {} ({error}); change it \
+                     with etcdctl member update",
+                    member.label(),
+                    short(release)
+                ));
+            }
+        }
+    }
+
     fn check_v2_for_go(&mut self, facts: &Facts, release: ClusterVersion) {
         let name = short(release);
         match (facts.has_v2_data, release.has_v2()) {
@@ -236,8 +253,9 @@ mod tests {
         let unknown = Entry { index: 9, data: (&b"\xfa\x7f\x00"[..]).into(), ..Entry::default() };
         let storage_version = Some(ClusterVersion::V3_7);
         let corrupt = AlarmMember { member_id: 0xa, alarm: AlarmType::Corrupt.into() };
+        let on_socket = Member { peer_urls: vec!["unix:///run/m".into()], ..Member::default() };
         // A target is the minor version of Go etcd, or 0 for etch.
-        let cases: [(Facts, &[u16], &str); 14] = [
+        let cases: [(Facts, &[u16], &str); 15] = [
             (at(4), &[], ""),
             (at(3), &[0], "to etcd 3.4 first"),
             (at(6), &[4, 5], "etcdctl downgrade enable 3.5"),
@@ -260,6 +278,7 @@ mod tests {
                 "b has no connection to member a",
             ),
             (Facts { lacks_http: true, ..Facts::default() }, &[0, 4, 5, 6, 7], "serves HTTP"),
+            (Facts { members: vec![(on_socket, Seen::NotAsked)], ..at(4) }, &[4, 5], "peer URL"),
             (with_member(Seen::Leaderless), &[0, 4, 5, 6, 7], "has no leader"),
             (
                 with_files(Files { entries: vec![unknown], ..Files::default() }),
