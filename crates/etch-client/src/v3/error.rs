@@ -17,8 +17,8 @@ pub(super) const TOKEN_REASONS: [Reason; 3] =
 pub(super) const NO_LEADER: &str = Reason::NoLeader.text();
 const BROKEN: &str = Reason::Broken.text();
 
-/// How tonic reports HTTP status 413, with a body and without one.
-const STATUS_413: [&str; 2] = ["response with status: 413", "HTTP status code 413"];
+/// What tonic writes before an HTTP status, for a response with a body and for one without.
+const BEFORE_HTTP_STATUS: [&str; 2] = ["response with status: ", "HTTP status code "];
 /// What the HTTP/2 library says about bytes that are not HTTP/2.
 const NO_FRAME: &str = "frame with invalid size";
 /// How rustls words an alert. The HTTP/2 library passes on only the text of such an error.
@@ -236,12 +236,20 @@ impl From<Status> for Error {
                 Status::unavailable(format!("{BROKEN}: {root}; does the endpoint need https://?"))
             }
             Some(root) => Status::unavailable(format!("{BROKEN}: {root}")),
-            None if STATUS_413.iter().any(|text| status.message().contains(text)) => {
-                Status::resource_exhausted(Reason::TooLargeForProxy.text())
-            }
-            None => status,
+            None => match http_status(&status) {
+                Some("413") => Status::resource_exhausted(Reason::TooLargeForProxy.text()),
+                Some(code @ ("403" | "404")) => Status::unimplemented(format!(
+                    "the endpoint does not serve this request (HTTP status {code})"
+                )),
+                _ => status,
+            },
         })
     }
+}
+
+/// Returns the HTTP status of a response that is not gRPC, such as the error page of a proxy.
+fn http_status(status: &Status) -> Option<&str> {
+    BEFORE_HTTP_STATUS.iter().find_map(|text| status.message().split_once(text)?.1.get(..3))
 }
 
 /// Whether the server has certainly not processed the request. This is routine behind
