@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use cli::{Call, Stop, escape, note, print};
-use discovery::{UnreadV2, V2Holds, Verdict, is_refusal, v3_has_keys};
+use discovery::{UnreadV2, V2Holds, Verdict, is_refusal, v3_had, v3_has_keys};
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::v2::{self, Get, Node, Watch};
 use etch_client::{Client, Error, User};
@@ -56,12 +56,11 @@ pub(crate) fn ask(
         let key = call.bytes(0);
 
         let verdict = match topic {
-            Topic::Get => of_key(&client, key, leans_to_v3).await,
+            Topic::Get => of_get(&client, key, leans_to_v3).await,
             Topic::Watch => of_watch(&client, call, key).await,
             Topic::Auth | Topic::AuthDisable => of_auth(&client, topic, leans_to_v3).await,
             Topic::Members => {
-                let asked =
-                    tokio::time::timeout(MEMBERS_TIMEOUT, of_rest(&client, b"", leans_to_v3));
+                let asked = tokio::time::timeout(MEMBERS_TIMEOUT, of_rest(&client, leans_to_v3));
                 Ok(asked.await.ok().and_then(Result::ok).unwrap_or(Verdict::V3))
             }
         };
@@ -101,7 +100,24 @@ pub(crate) fn conflict(key: &[u8]) -> Stop {
         .with_hint("v2 and v3 have separate keys; after a move to v3, set --enable-v2=false")
 }
 
-async fn of_key(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdict, Error> {
+async fn of_get(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdict, Error> {
+    let (verdict, if_deleted) = match of_key(client, key).await? {
+        Some(verdict) => (verdict, Verdict::Conflict),
+        None => (of_rest(client, leans_to_v3).await?, Verdict::V3),
+    };
+    if verdict != Verdict::V2 || key.is_empty() {
+        return Ok(verdict);
+    }
+
+    // A deleted key still counts for v3. `v2-to-v3` has copied it under its path in v2.
+    let path = v2_keys::path(key);
+    let is_deleted =
+        v3_had(client, &path, false).await? || (path != key && v3_had(client, key, false).await?);
+    Ok(if is_deleted { if_deleted } else { verdict })
+}
+
+/// Chooses the API for a key. Returns `None` if neither has it.
+async fn of_key(client: &Client, key: &[u8]) -> Result<Option<Verdict>, Error> {
     let request = RangeRequest { key: key.to_vec().into(), ..RangeRequest::default() };
     let (in_v3, is_refused) = match client.range(request).await {
         Ok(found) => (found.kvs.into_iter().next().map(|pair| pair.value), false),
@@ -117,31 +133,28 @@ async fn of_key(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdic
         }),
         // If both APIs refuse the user, the error of v3 is the answer. The root is no key.
         Err(_) if is_refused || path == b"/" => false,
-        Err(failure) => {
-            UnreadV2::under(client, &name(&path), &failure).await?.may_differ(in_v3.is_some())
-        }
+        Err(failure) => match UnreadV2::under(client, &name(&path), &failure).await? {
+            UnreadV2::Unreachable if in_v3.is_none() => return Ok(Some(Verdict::Conflict)),
+            unread => unread.may_differ(in_v3.is_some()),
+        },
     };
 
     let is_in_v3 = in_v3.is_some() || is_refused;
-    match (differs, is_in_v3) {
-        (true, _) => {
-            let v3_has_keys = is_in_v3 || v3_has_keys(client, key).await?;
-            Ok(Verdict::of(v3_has_keys, V2Holds::OtherAnswer))
-        }
-        (false, true) => Ok(Verdict::V3),
-        (false, false) => of_rest(client, key, leans_to_v3).await,
+    if !differs {
+        return Ok(is_in_v3.then_some(Verdict::V3));
     }
+    Ok(Some(Verdict::of(is_in_v3 || v3_has_keys(client).await?, V2Holds::OtherAnswer)))
 }
 
 /// Chooses the API if v2 lacks the named key, or no key is named: v2 only if it alone has keys.
-async fn of_rest(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdict, Error> {
+async fn of_rest(client: &Client, leans_to_v3: bool) -> Result<Verdict, Error> {
     if leans_to_v3 {
         return Ok(Verdict::V3);
     }
 
     // A large store may be slow to respond, so the first response that means v3 ends the wait.
     let v3 = async {
-        let has_keys = v3_has_keys(client, key).await.map_err(Err)?;
+        let has_keys = v3_has_keys(client).await.map_err(Err)?;
         if has_keys { Err(Ok(Verdict::V3)) } else { Ok(has_keys) }
     };
     let v2 = async {
@@ -155,20 +168,24 @@ async fn of_rest(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdi
     }
 }
 
-/// The next write may go to v2 although v3 answers now, so both are watched then.
+/// The next write may go to the API that does not answer now, so both are watched.
 async fn of_watch(client: &Client, call: &Call, key: &[u8]) -> Result<Verdict, Error> {
     // A watch waits for the cluster as long as it takes.
     let client = client.with_time_limit(None);
-    let verdict = of_key(&client, key, true).await?;
-    if verdict == Verdict::V3 {
-        let (call, key) = (call.clone(), key.to_vec());
-        std::thread::spawn(move || {
-            if let Err(stop) = crate::runtime::run(follow_v2(call, &key)) {
-                std::process::exit(stop.report());
-            }
-        });
+    match of_key(&client, key).await? {
+        Some(Verdict::Conflict) => return Ok(Verdict::Conflict),
+        // Beside a watch of v3, v2's refusal of this user would go unreported.
+        Some(Verdict::V2) if client.user().is_some() => return Ok(Verdict::V2),
+        _ => {}
     }
-    Ok(verdict)
+
+    let (call, key) = (call.clone(), key.to_vec());
+    std::thread::spawn(move || {
+        if let Err(stop) = crate::runtime::run(follow_v2(call, &key)) {
+            std::process::exit(stop.report());
+        }
+    });
+    Ok(Verdict::V3)
 }
 
 /// Runs beside the watch of v3. The first change in v2 ends the program: it is printed as by v2's
@@ -183,14 +200,14 @@ async fn follow_v2(call: Call, key: &[u8]) -> Result<(), Stop> {
         Err(error) if error.is_code(HISTORY_CLEARED) => return Err(Stop::error(FAILED, error)),
         // A change that v2 withholds matters only while v3 is not in use.
         Err(error) if error.is_code(UNAUTHORIZED) && client.user().is_none() => {
-            let v3_has_keys = v3_has_keys(&client, key).await.map_err(session::failed)?;
+            let v3_has_keys = v3_has_keys(&client).await.map_err(session::failed)?;
             return if v3_has_keys { Ok(()) } else { Err(conflict(key)) };
         }
         // v2 is not served, at least not to this user of v3.
         Err(_) => return Ok(()),
     };
 
-    let v3_has_keys = v3_has_keys(&client, key).await.map_err(session::failed)?;
+    let v3_has_keys = v3_has_keys(&client).await.map_err(session::failed)?;
     if Verdict::of(v3_has_keys, V2Holds::OtherAnswer) == Verdict::Conflict {
         return Err(conflict(key));
     }
@@ -223,13 +240,13 @@ async fn of_auth(client: &Client, topic: Topic, leans_to_v3: bool) -> Result<Ver
     if !is_on_in_v2 {
         // Keys alone do not select v2 here. A script for Go's etcdctl would then enable v2's auth,
         // and leave v3 open.
-        let verdict = of_rest(client, b"", leans_to_v3 || is_on_in_v3).await?;
+        let verdict = of_rest(client, leans_to_v3 || is_on_in_v3).await?;
         let is_v2 = verdict == Verdict::V2 && v2_has_users(client).await;
         return Ok(if is_v2 { Verdict::V2 } else { Verdict::V3 });
     }
 
     let v2 = if topic == Topic::AuthDisable { V2Holds::OtherAnswer } else { V2Holds::OtherKeys };
-    Ok(Verdict::of(is_on_in_v3 || v3_has_keys(client, b"").await?, v2))
+    Ok(Verdict::of(is_on_in_v3 || v3_has_keys(client).await?, v2))
 }
 
 async fn v2_has_users(client: &Client) -> bool {

@@ -39,9 +39,7 @@ impl Subject<'_> {
             return Ok(flags.is("v2"));
         }
 
-        // Keys that were deleted from v3 must not come back from their old copies in v2.
-        let v3_has_keys = v3_has_keys(client, b"").await.map_err(failed)?
-            || self.has_past(client, self.key, false).await?;
+        let v3_has_keys = v3_has_keys(client).await.map_err(failed)?;
         if Verdict::of(v3_has_keys, V2Holds::OtherAnswer) == Verdict::Conflict {
             return Err(by_data::conflict(self.key));
         }

@@ -34,4 +34,4 @@ pub use outage::Symptom;
 pub use registrar::{LimitError, RefusedError, Registrar, Timing};
 pub use replay::{Condition, was_met};
 pub use roster::{Candidate, Notice, Roster};
-pub use which_api::{UnreadV2, V2Holds, Verdict, has_changes, is_refusal, v3_has_keys};
+pub use which_api::{UnreadV2, V2Holds, Verdict, has_changes, is_refusal, v3_had, v3_has_keys};

@@ -6,7 +6,7 @@
 use etch_client::browse::FindRequest;
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::history::ChangesRequest;
-use etch_client::{Client, Code, Error, ErrorKind, v2};
+use etch_client::{Client, Code, Error, ErrorKind, op, v2};
 
 use crate::replay::{Condition, was_met};
 
@@ -42,35 +42,38 @@ impl Verdict {
     }
 }
 
-/// Whether v3 has any key, or remembers that it had `key`. Without the latter, deleting the last
-/// key of v3 would bring back its old copy in v2. `key` may be empty.
+/// Whether v3 has any key.
 ///
 /// # Errors
 /// Fails if no member responds in time.
-pub async fn v3_has_keys(client: &Client, key: &[u8]) -> Result<bool, Error> {
-    let everything = RangeRequest {
-        key: vec![0].into(),
-        range_end: vec![0].into(),
-        limit: 1,
-        keys_only: true,
-        ..RangeRequest::default()
-    };
-    let revision = match client.range(everything).await {
-        Ok(found) if !found.kvs.is_empty() => return Ok(true),
-        Ok(_) if key.is_empty() => return Ok(false),
-        Ok(found) => found.header.unwrap_or_default().revision,
-        Err(error) if is_refusal(&error) => return Ok(true),
-        Err(error) => return Err(error),
-    };
+pub async fn v3_has_keys(client: &Client) -> Result<bool, Error> {
+    match client.range(first_key(op::get_prefix(""))).await {
+        Ok(found) => Ok(!found.kvs.is_empty()),
+        Err(error) if is_refusal(&error) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
 
-    let request = ChangesRequest { key: key.to_vec().into(), ..ChangesRequest::default() };
+/// Whether v3 remembers that it had a key, or one with a prefix. Without this, deleting the last key
+/// of v3 would bring back its old copy in v2.
+///
+/// # Errors
+/// Fails if no member responds in time.
+pub async fn v3_had(client: &Client, key: &[u8], is_prefix: bool) -> Result<bool, Error> {
+    let request =
+        ChangesRequest { key: key.to_vec().into(), is_prefix, ..ChangesRequest::default() };
     if let Some(has_changes) = has_changes(client, request).await? {
         return Ok(has_changes);
     }
 
     // Go's etcd lists no changes, so its earlier revisions are read. The first one has no keys.
-    let range = RangeRequest { key: key.to_vec().into(), ..RangeRequest::default() };
+    let range = first_key(if is_prefix { op::get_prefix(key) } else { op::get(key) });
+    let revision = client.range(range.clone()).await?.header.unwrap_or_default().revision;
     was_met(client, &range, &Condition::Exists, 1, revision).await
+}
+
+fn first_key(range: RangeRequest) -> RangeRequest {
+    RangeRequest { limit: 1, keys_only: true, ..range }
 }
 
 /// Whether the cluster knows a change that matches. Returns `None` if the member does not list
@@ -114,6 +117,8 @@ pub enum UnreadV2 {
     Keys,
     /// v2 may have keys there, and does not tell this user.
     Withheld,
+    /// v2 has keys there, but the endpoint serves only gRPC.
+    Unreachable,
 }
 
 impl UnreadV2 {
@@ -124,28 +129,29 @@ impl UnreadV2 {
     /// Fails if no member responds in time.
     pub async fn under(client: &Client, path: &str, failure: &v2::Error) -> Result<Self, Error> {
         let is_served = matches!(failure, v2::Error::Key(_) | v2::Error::DeadlineExceeded);
-        let state = match client.v2_keys_exist(path).await {
-            Ok(Some(true)) => Self::Keys,
+        Ok(match client.v2_keys_exist(path).await {
+            Ok(Some(true)) if is_served => Self::Keys,
+            Ok(Some(true)) if !is_v2_off(client).await => Self::Unreachable,
             Ok(None) if is_served => Self::Withheld,
-            Ok(Some(false) | None) => return Ok(Self::Empty),
+            Ok(_) => Self::Empty,
             // A user who may not ask about the path still learns whether v2 has any key.
             Err(error) if is_refusal(&error) => match client.v2_keys_exist("").await {
-                Ok(Some(false)) => return Ok(Self::Empty),
+                Ok(Some(false)) => Self::Empty,
+                _ if !is_served && is_v2_off(client).await => Self::Empty,
                 _ => Self::Withheld,
             },
             Err(error) => return Err(error),
-        };
-        Ok(if !is_served && is_v2_off(client).await { Self::Empty } else { state })
+        })
     }
 
     /// Whether v2 must be assumed to give another answer. `is_key_in_v3` says that a single key is
-    /// in question, and that v3 has it. v2's auth alone then does not fail the users of v3.
+    /// in question, and that v3 has it. v2's auth or a proxy alone then does not fail the users of v3.
     #[must_use]
     pub fn may_differ(self, is_key_in_v3: bool) -> bool {
         match self {
             Self::Empty => false,
             Self::Keys => true,
-            Self::Withheld => !is_key_in_v3,
+            Self::Withheld | Self::Unreachable => !is_key_in_v3,
         }
     }
 }

@@ -154,7 +154,8 @@ fn leftovers_of_a_migration_are_never_shown_and_stop_mattering_when_v2_is_off() 
         assert_eq!(site.fails("etcdctl get /app/a", &["ETCDCTL_API"]).stdout, "");
         site.fails(template, &["-backend etcdv3"]);
     }
-    site.fails("etcdctl get --prefix /app/ --search old", &["ETCDCTL_API"]);
+    site.fails("etcdctl get app/a", &["ETCDCTL_API"]);
+    site.fails(&format!("etcdctl set /app/0 fresh; {template}"), &["-backend etcdv3"]);
 
     site.restart(|spec| spec.set("enable-v2", "false"));
     assert_eq!(site.ok("etcdctl get /app/a"), "");

@@ -141,8 +141,10 @@ fn follow(mut page: Transcript, server: Program, client: Program) {
         !(needs_curl || is_fault && client == Program::GoEtcdctl34)
     });
     let site = Site::start(server, &page.settings);
+    let is_v3 = page.path.ends_with("tutorial-v3.md");
+    let metric = if is_v3 { site::V3_WATCHERS } else { site::V2_WATCHERS };
     // The classic tutorial sleeps for exactly the TTL of its keys, and no server is that punctual.
-    let mut session = Session::new(&site, client, !page.path.ends_with(ORIGINAL));
+    let mut session = Session::new(&site, client, metric, !page.path.ends_with(ORIGINAL));
     page.check(
         Side::Ours,
         |step| session.run(step),

@@ -127,3 +127,26 @@ fn bulk_writes_fit_into_the_default_limit_of_nginx() {
         assert!(!refused.stderr.contains("--max-request-bytes"), "{refused}");
     }
 }
+
+#[test]
+fn shared_commands_use_v3_behind_a_proxy_that_serves_only_grpc() {
+    let mut site = Operator::start("grpc-only", 1, &[]);
+    let member = site.cluster.member(0).client();
+    let [unused, whole, strict] =
+        [(); 3].map(|()| SocketAddr::from((site.cluster.addresses().claim(), 2379)));
+    let servers = format!(
+        "server {{ listen {whole} http2; location / {{ grpc_pass grpc://{member}; }} }}
+         server {{ listen {strict} http2; location / {{ return 404; }}
+           location /etcdserverpb. {{ grpc_pass grpc://{member}; }} }}"
+    );
+    let _nginx = nginx::start(unused, member, site.cluster.directory().path(), &servers);
+
+    site.ok("unset ETCDCTL_API; etcdctl set /k same");
+    site.fails(&format!("via {whole} get /k"), &["set ETCDCTL_API"]);
+
+    site.ok("etcdctl put /k same");
+    for proxy in [whole, strict] {
+        assert_eq!(site.ok(&format!("via {proxy} get /k")), "/k\nsame\n");
+        site.ok(&format!("via {proxy} user list && via {proxy} export /none"));
+    }
+}

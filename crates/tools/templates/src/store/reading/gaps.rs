@@ -105,30 +105,52 @@ impl Reading<'_> {
         if self.store.backend != Backend::Either {
             return Ok(());
         }
-        let difference = outermost(&needs.keys).into_iter().find_map(|span| {
+        for span in outermost(&needs.keys) {
             let keys = || self.found.inside(&span).map(|(key, _)| key);
-            let in_v2 = keys().find(|key| self.v2_keys.contains_key(*key))?.clone();
+            let is_in_v2 = keys().any(|key| self.v2_keys.contains_key(key));
             let differs = keys().any(|key| self.v2_keys.get(key) != Some(&true));
-            differs.then_some((span, in_v2))
-        });
-        let Some((span, key)) = difference else { return Ok(()) };
+            if !is_in_v2 || !differs {
+                continue;
+            }
 
-        if Verdict::of(self.v3_has_keys(&span, &key).await?, V2Holds::OtherAnswer) == Verdict::V2 {
-            return Ok(());
+            let v3_has_keys = self.v3_has_keys(&span).await? || self.v3_had_any(&span).await?;
+            if Verdict::of(v3_has_keys, V2Holds::OtherAnswer) == Verdict::Conflict {
+                let path = span.path();
+                return Err(ReadError::Refused(format!(
+                    "v2 and v3 both have keys, and differ in {path:?}; {REMEDY}"
+                )));
+            }
         }
-        let path = span.path();
-        Err(ReadError::Refused(format!(
-            "v2 and v3 both have keys, and differ in {path:?}; {REMEDY}"
-        )))
+        Ok(())
     }
 
-    async fn v3_has_keys(&self, span: &Subtree, key: &[u8]) -> Result<bool, ReadError> {
+    async fn v3_has_keys(&self, span: &Subtree) -> Result<bool, ReadError> {
         let v3 = &self.store.v3;
         // No revision means that the endpoint does not serve v3.
         if self.has_v3_keys || self.found.revision == 0 {
             return Ok(self.has_v3_keys);
         }
-        discovery::v3_has_keys(&v3.client, key).await.map_err(|error| v3.failure(span, &error))
+        discovery::v3_has_keys(&v3.client).await.map_err(|error| v3.failure(span, &error))
+    }
+
+    /// Whether one of the keys in a span has been deleted from v3, so that v2 has only its old copy.
+    async fn v3_had_any(&self, span: &Subtree) -> Result<bool, ReadError> {
+        let v3 = &self.store.v3;
+        let had = async |key: &[u8], is_prefix| {
+            let had = discovery::v3_had(&v3.client, key, is_prefix).await;
+            had.map_err(|error| v3.failure(span, &error))
+        };
+
+        // Usually one query shows that v3 never had a key there.
+        if self.found.revision == 0 || !had(span.key.as_bytes(), true).await? {
+            return Ok(false);
+        }
+        for (key, _) in self.found.inside(span) {
+            if had(key, false).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// In confd, a missing v2 key is an error. That rule applies if v2 is the chosen store.
@@ -151,7 +173,7 @@ impl Reading<'_> {
         let is_v2 = !self.has_v3_keys
             && !self.store.v3.seen.contains(&span)
             && self.store.v2.has_keys().await?
-            && Verdict::of(self.v3_has_keys(&span, b"").await?, V2Holds::OtherKeys) == Verdict::V2;
+            && Verdict::of(self.v3_has_keys(&span).await?, V2Holds::OtherKeys) == Verdict::V2;
         if is_v2 { Err(ReadError::Refused(message)) } else { Ok(()) }
     }
 }

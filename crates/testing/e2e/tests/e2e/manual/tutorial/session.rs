@@ -23,6 +23,8 @@ pub(super) struct Session<'a> {
     terminal: Terminal,
     /// The number of watches that run.
     watches: usize,
+    /// The metric that counts them. `watch` may also follow the API that the page does not use.
+    metric: &'static str,
     /// Whether `sleep` is run as printed. Otherwise it lasts until all keys with a TTL are gone.
     sleeps_as_printed: bool,
     /// Whether the last command was such a `sleep`, so that the next one gets a single try.
@@ -30,21 +32,26 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(site: &'a Site, client: Program, sleeps_as_printed: bool) -> Self {
+    pub(super) fn new(
+        site: &'a Site,
+        client: Program,
+        metric: &'static str,
+        sleeps_as_printed: bool,
+    ) -> Self {
         let shell = Shell::new(site.home(), client, &site.default_endpoint());
         std::fs::write(shell.home().join(FILE), "").expect("write a file");
         let terminal = Terminal::open(&shell);
-        Self { site, terminal, watches: 0, sleeps_as_printed, has_slept: false }
+        Self { site, terminal, watches: 0, metric, sleeps_as_printed, has_slept: false }
     }
 
     pub(super) fn run(&mut self, step: &Step) -> Option<Output> {
         match step.action {
             Action::Run => Some(self.run_to_end(step)),
             Action::Start => {
-                self.site.wait_watchers(self.watches);
+                self.site.wait_watchers(self.metric, self.watches);
                 self.type_in(&format!("start watch{} exec {}", step.line, step.command));
                 self.watches += 1;
-                self.site.wait_watchers(self.watches);
+                self.site.wait_watchers(self.metric, self.watches);
                 None
             }
             Action::Finish => {

@@ -17,9 +17,10 @@ use super::machines::{LOOPBACK, Machines, ONE_MACHINE};
 const NEWCOMERS: [&str; 2] = ["192.168.1.100", "10.0.0.14"];
 /// The data directory that the documents use.
 const DATA: &str = "/data";
-/// The metrics that count the watchers of v2 and v3.
-const WATCHERS: [&str; 2] =
-    ["etcd_debugging_store_watchers ", "etcd_debugging_mvcc_watcher_total "];
+/// The metric that counts the watchers of v2.
+pub(super) const V2_WATCHERS: &str = "etcd_debugging_store_watchers ";
+/// The metric that counts the watchers of v3.
+pub(super) const V3_WATCHERS: &str = "etcd_debugging_mvcc_watcher_total ";
 /// Maximum time until a watch is registered, or until a key expires.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -97,18 +98,17 @@ impl Site {
         self.names.iter().fold(text.to_owned(), |text, (there, here)| text.replace(here, there))
     }
 
-    /// Waits until exactly `count` watches are registered on all members together.
-    pub(super) fn wait_watchers(&self, count: usize) {
+    /// Waits until `metric` counts exactly `count` watches on all members together.
+    pub(super) fn wait_watchers(&self, metric: &str, count: usize) {
         eventually(&format!("{count} watches"), TIMEOUT, || {
-            (self.watchers() == count).then_some(())
+            (self.watchers(metric) == count).then_some(())
         });
     }
 
-    fn watchers(&self) -> usize {
+    fn watchers(&self, metric: &str) -> usize {
         let of = |member: &Etcd| -> Option<usize> {
             let metrics = http::get(member.client(), "/metrics").ok()?;
-            let value = |name| metrics.body.lines().find_map(|line| line.strip_prefix(name));
-            WATCHERS.into_iter().map(|name| value(name)?.parse::<usize>().ok()).sum()
+            metrics.body.lines().find_map(|line| line.strip_prefix(metric))?.parse().ok()
         };
         // A member that was removed from the cluster has ended, so it returns no metrics.
         self.members.iter().filter_map(of).sum()
