@@ -46,8 +46,8 @@ pub(super) const PRUNE_FROM: Flag = Flag::new(
 const STANDARD_INPUT: &str = "-";
 /// The number of skipped files that are named.
 const SHOWN_FILES_MAX: usize = 5;
-/// Input is read in chunks of this size, so that binary data is noticed early.
-const CHUNK_BYTES: u64 = 1 << 20;
+/// If this much of a file is binary, the rest is not read.
+const SAMPLE_BYTES: u64 = 64 << 10;
 
 /// The keys that should be under a prefix.
 pub(super) struct Wanted {
@@ -225,18 +225,16 @@ fn read_limited(file: &File) -> Result<Vec<u8>, Problem> {
         return Err(Problem::TooLarge);
     }
 
-    // A pipe has no size, and may be endless.
+    // Text has no pair of zeros, even in UTF-16.
     let mut bytes = Vec::new();
-    loop {
-        let start = bytes.len();
-        let count = file.take(CHUNK_BYTES).read_to_end(&mut bytes)?;
+    let count = file.take(SAMPLE_BYTES).read_to_end(&mut bytes)? as u64;
+    let is_binary = bytes.chunks_exact(2).any(|pair| pair == [0, 0]);
 
-        // Text has no such pair, even in UTF-16.
-        let is_binary = bytes[start..].chunks_exact(2).any(|pair| pair == [0, 0]);
-        if (count as u64) < CHUNK_BYTES || is_binary || bytes.len() > BYTES_MAX {
-            return Ok(bytes);
-        }
+    // A pipe has no size, and may be endless. After its end, a terminal would wait for more.
+    if count == SAMPLE_BYTES && !is_binary {
+        file.take(BYTES_MAX as u64 + 1 - count).read_to_end(&mut bytes)?;
     }
+    Ok(bytes)
 }
 
 fn failed(path: &Path, error: &keyfile::Error) -> Stop {
