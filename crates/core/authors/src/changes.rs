@@ -1,7 +1,10 @@
 //! Lists the changes of a range of keys with their authors.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+mod page;
+mod walk;
+
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 use mvcc::kv::KvView;
@@ -10,25 +13,21 @@ use proto::etch::{Change, ChangesRequest, ChangesResponse, Place};
 use proto::stamp::Stamp;
 use types::{KeyRange, RevKey, Revision};
 
+use self::page::Page;
+use self::walk::Walk;
 use crate::authorship::Authorship;
 use crate::block::Series;
 use crate::reader::{Reader, Rows};
 
 /// Limit for the changes in one response.
 pub const CHANGES_MAX: usize = 1_000;
-/// Limit for the keys in one response, in bytes.
-const KEYS_MAX_BYTES: usize = 2 << 20;
 /// Values are truncated to this many bytes.
 pub const VALUE_MAX_BYTES: usize = 256;
 /// Maximum number of keys that one call of [`Selection::step`] examines.
 const STEP_KEYS: usize = 2_048;
-/// A [`Selection`] scans the keys in several passes, each for an older window of revisions. Each
-/// window is this many times as large as the previous window.
+/// The first pass over the keys covers this many revisions, and each further pass at least this many
+/// times as many as the previous pass.
 const PASS_GROWTH: i64 = 8;
-/// Once a [`Selection`] has taken this many steps, its next pass over the keys covers all remaining
-/// revisions. Otherwise a request with few matches could scan all keys of a frequently written
-/// range many times, once for each window of revisions.
-const SHORT_STEPS_MAX: usize = 64;
 
 /// Finds the newest v3 changes that match a request. It works in steps, and the store may change
 /// between them.
@@ -36,6 +35,10 @@ const SHORT_STEPS_MAX: usize = 64;
 /// The key index is ordered by key and not by revision, but it can skip keys that have not changed
 /// since a given revision. So the selection makes several passes over the keys until it has enough
 /// changes: first for roughly the newest 8 revisions, then for roughly 64 before those, and so on.
+///
+/// For an older page of a large range, these passes examine most keys, again for each page. The
+/// database has the changes in the order of their revisions, but those of all keys. Which way is
+/// shorter is not known in advance, so both take turns, and the first to finish supplies the page.
 pub struct Selection {
     range: KeyRange,
     /// The last key that the current pass has examined; the next step continues after this key.
@@ -46,14 +49,9 @@ pub struct Selection {
     /// lower bound is `pass_revisions` revisions earlier, or `after` if that is higher.
     before: RevKey,
     pass_revisions: i64,
-    steps: usize,
-    limit: usize,
-    /// The newest matching changes found so far: the revision, the key, and whether the change is a
-    /// delete. The oldest is on top of the heap, so that it is dropped first.
-    newest: BinaryHeap<Reverse<(RevKey, Bytes, bool)>>,
-    key_bytes: usize,
-    /// The newest change that was dropped from `newest` because the response would be too large.
-    dropped: Option<RevKey>,
+    pass_steps: i64,
+    page: Page,
+    walk: Walk,
     compacted: Revision,
 }
 
@@ -77,83 +75,85 @@ impl Selection {
         let before = request.before.map(|place| RevKey::new(Revision(place.revision), place.sub));
         // A request without a positive limit gets the maximum.
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
+        let limit = limit.map_or(CHANGES_MAX, |limit| limit.min(CHANGES_MAX));
+        let after = Revision(request.after.max(0));
+        let before = before.map_or(end, |before| before.min(end));
 
         Self {
             range,
             reached: None,
-            after: Revision(request.after.max(0)),
-            before: before.map_or(end, |before| before.min(end)),
+            after,
+            before,
             pass_revisions: PASS_GROWTH,
-            steps: 0,
-            limit: limit.map_or(CHANGES_MAX, |limit| limit.min(CHANGES_MAX)),
-            newest: BinaryHeap::new(),
-            key_bytes: 0,
-            dropped: None,
+            pass_steps: 0,
+            page: Page::new(limit),
+            walk: Walk::new(after, before, Page::new(limit)),
             compacted: Revision::ZERO,
         }
     }
 
     /// Examines a limited number of further keys, and skips those for which `may_read` returns
-    /// false. Returns whether the caller must call `step` again before [`Selection::finish`].
+    /// false. Returns whether the caller must call [`Selection::read_rows`] and `step` again before
+    /// [`Selection::finish`].
     pub fn step(&mut self, store: &Store, may_read: &dyn Fn(&[u8]) -> bool) -> bool {
         // The store reports -1 if it was never compacted. The response says 0 in that case.
         self.compacted = store.compacted_revision().max(Revision::ZERO);
 
-        let range = self.range.clone();
-        let reached = self.reached.take();
-        let before = self.before;
-        let since = Revision(before.main.0.saturating_sub(self.pass_revisions)).max(self.after);
+        let is_walk_complete = self.walk.check(store, may_read);
+        if is_walk_complete {
+            std::mem::swap(&mut self.page, &mut self.walk.page);
+            return false;
+        }
 
-        // Once a change was dropped because the response is full, no older change can be part of
-        // the response. When the closure returns `false`, `visit_changes` skips the remaining,
-        // older changes of the same key.
-        let mut add = |key: &[u8], at: RevKey, is_delete| {
-            let is_newer_than_dropped = Some(at) > self.dropped;
-            is_newer_than_dropped && may_read(key) && self.add(at, key, is_delete)
-        };
-        self.reached =
-            store.visit_changes(&range, (reached.as_deref(), STEP_KEYS), (since, before), &mut add);
-        self.steps += 1;
+        let reached = self.reached.take();
+        let since =
+            Revision(self.before.main.0.saturating_sub(self.pass_revisions)).max(self.after);
+
+        // When the closure returns `false`, `visit_changes` skips the remaining, older changes of
+        // the same key.
+        let mut add =
+            |key: &[u8], at, is_delete| may_read(key) && self.page.add(at, key, is_delete);
+        let keys = (reached.as_deref(), STEP_KEYS);
+        self.reached = store.visit_changes(&self.range, keys, (since, self.before), &mut add);
+        self.pass_steps += 1;
 
         let has_more_keys = self.reached.is_some();
         has_more_keys || self.begin_pass(since)
     }
 
+    /// Whether [`Selection::read_rows`] would read anything. As long as each pass needs only one
+    /// step, the index is fast enough.
+    #[must_use]
+    pub fn needs_rows(&self) -> bool {
+        self.reached.is_some()
+    }
+
+    /// Gives the search in the database its turn. This is separate from [`Selection::step`], so that
+    /// the caller need not lock the store while the disk is read.
+    ///
+    /// # Errors
+    /// The database cannot be read, or has a malformed row.
+    pub fn read_rows(&mut self, values: &dyn History) -> Result<(), HistoryError> {
+        if !self.needs_rows() {
+            return Ok(());
+        }
+        self.walk.read(&self.range, values)
+    }
+
     /// Begins another pass over the keys, for the next older window of revisions, which ends with
     /// the revision `through`. Returns `false` if no further pass is needed.
     fn begin_pass(&mut self, through: Revision) -> bool {
-        // A dropped change means that the response is full, and further passes would find only
-        // older changes.
-        if self.dropped.is_some() || through == self.after {
+        // Further passes would find only older changes.
+        if self.page.has_overflowed() || through == self.after {
             return false;
         }
 
-        let growth = if self.steps < SHORT_STEPS_MAX { PASS_GROWTH } else { i64::MAX };
-        self.pass_revisions = self.pass_revisions.saturating_mul(growth);
+        // The next pass examines at least the same keys. So the longer a pass takes, the more the
+        // window grows, and the fewer passes follow.
+        self.pass_revisions = self.pass_revisions.saturating_mul(PASS_GROWTH * self.pass_steps);
+        self.pass_steps = 0;
         self.before = RevKey::new(through + 1, 0);
         true
-    }
-
-    /// Adds a change, and drops the oldest changes that exceed the limits. Returns whether there
-    /// was room for the added change.
-    fn add(&mut self, at: RevKey, key: &[u8], is_delete: bool) -> bool {
-        self.key_bytes += key.len();
-        self.newest.push(Reverse((at, Bytes::copy_from_slice(key), is_delete)));
-
-        while self.newest.len() > self.changes_max()
-            && let Some(Reverse((oldest, key, _))) = self.newest.pop()
-        {
-            self.key_bytes -= key.len();
-            self.dropped = Some(oldest);
-        }
-
-        Some(at) > self.dropped
-    }
-
-    /// Returns how many changes may be kept. One change is kept even if its key alone is too large,
-    /// so that a client that reads page by page makes progress.
-    fn changes_max(&self) -> usize {
-        if self.key_bytes > KEYS_MAX_BYTES { 1 } else { self.limit }
     }
 
     /// Builds the response: reads the value, the time and the author of each selected change.
@@ -167,15 +167,16 @@ impl Selection {
     ) -> Result<ChangesResponse, HistoryError> {
         let mut stamps = Reader::new(rows, Series::V3);
         let mut changes = Vec::new();
-        let oldest = self.newest.peek().map(|Reverse((at, ..))| *at);
+        let has_more = self.page.has_overflowed();
+        let selected = self.page.into_changes();
+        let oldest = selected.last().map(|(at, ..)| *at);
 
-        for Reverse((at, key, is_delete)) in self.newest.into_sorted_vec() {
+        for (at, key, is_delete) in selected {
             // A delete has no value to read. Its empty row parses as a pair with default fields.
             let row = if is_delete { Some(Bytes::new()) } else { values.value(at)? };
             // A compaction may have removed the change after the change was selected.
             let Some(row) = row else { continue };
-            let corrupt = |_| HistoryError(format!("malformed row at revision {}", at.main.0));
-            let pair = KvView::parse(&row).map_err(corrupt)?;
+            let pair = KvView::parse(&row).map_err(|_| malformed_row(at))?;
 
             let is_created = pair.version == 1;
             let value = (!is_delete).then_some((pair.value, is_created));
@@ -185,10 +186,14 @@ impl Selection {
 
         // If changes were dropped to limit the response, the client needs another page. `next`
         // tells it to request the changes before the oldest selected change.
-        let next = if self.dropped.is_some() { oldest } else { None };
+        let next = if has_more { oldest } else { None };
         let next = next.map(|at| Place { revision: at.main.0, sub: at.sub });
         Ok(ChangesResponse { changes, next, compacted_revision: self.compacted.0 })
     }
+}
+
+fn malformed_row(at: RevKey) -> HistoryError {
+    HistoryError(format!("malformed row at revision {}", at.main.0))
 }
 
 /// Describes a change. For a put, `value` holds the new value and whether the key was created; for
@@ -218,60 +223,5 @@ pub fn change(
         user,
         certificate,
         address,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use mvcc::NoHistory;
-    use proto::etcdserverpb::PutRequest;
-
-    use super::*;
-
-    const KEYS: i64 = 20_000;
-
-    /// Returns the key that the test puts at this revision. Keys repeat every [`KEYS`] revisions.
-    fn key_at(revision: i64) -> Bytes {
-        format!("{:05}", revision * 7_919 % KEYS).into()
-    }
-
-    fn store() -> Store {
-        let mut store = Store::new();
-        for key in (2..KEYS + 100).map(key_at) {
-            let put = PutRequest { key, ..Default::default() };
-            let _outcome = store.put(&put, &|_| true, &NoHistory).unwrap().unwrap();
-        }
-        store
-    }
-
-    fn select(store: &Store, request: ChangesRequest) -> Selection {
-        let request = ChangesRequest { is_prefix: true, ..request };
-        let mut selection = Selection::new(&request, store.current_revision());
-        while selection.step(store, &|_| true) {}
-        selection
-    }
-
-    #[test]
-    fn the_newest_changes_are_found_without_reading_all_keys() {
-        assert_eq!(select(&store(), ChangesRequest { limit: 5, ..Default::default() }).steps, 1);
-    }
-
-    #[test]
-    fn passes_neither_miss_nor_repeat_a_change() {
-        let (store, bounds) = (store(), [i64::MIN, 0, 9, 5_000, KEYS + 91, i64::MAX]);
-        let spans = bounds.into_iter().flat_map(|after| bounds.map(|before| (after, before)));
-        for (after, before) in spans {
-            for (prefix, limit) in [("", 7), ("", 8), ("", 1_000), ("001", 100), ("x", 1)] {
-                let mut expected = ((2..KEYS + 100).rev())
-                    .filter(|at| after < *at && *at < before)
-                    .filter(|at| key_at(*at).starts_with(prefix.as_bytes()));
-                let (key, before) = (prefix.into(), Some(Place { revision: before, sub: 0 }));
-                let request = ChangesRequest { key, after, before, limit, ..Default::default() };
-                let Selection { newest, dropped, limit, .. } = select(&store, request.clone());
-                let found = newest.into_sorted_vec().into_iter().map(|Reverse((at, ..))| at.main.0);
-                assert!(found.eq(expected.by_ref().take(limit)), "{request:?}");
-                assert_eq!(dropped.is_some(), expected.next().is_some(), "{request:?}");
-            }
-        }
     }
 }

@@ -73,7 +73,9 @@ impl Saved {
     /// The file cannot be read.
     pub fn changes(&self, request: &ChangesRequest) -> Result<ChangesResponse, BackupError> {
         let mut selection = Selection::new(request, self.revision());
-        while selection.step(&self.store, &|_| true) {}
+        while selection.step(&self.store, &|_| true) {
+            selection.read_rows(&self.rows).map_err(FatalError::from)?;
+        }
         Ok(selection.finish(&self.rows, &StampRows(&self.rows)).map_err(FatalError::from)?)
     }
 

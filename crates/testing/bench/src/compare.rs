@@ -20,6 +20,7 @@ mod files;
 mod floods;
 mod floor;
 mod followers;
+mod history;
 mod kubernetes;
 mod large_store;
 mod lost_leases;

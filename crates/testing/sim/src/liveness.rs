@@ -244,7 +244,9 @@ fn changes_of(running: &crate::process::Process) -> Result<Vec<Change>, HistoryE
     );
     let mut selection =
         Selection::new(&request, state.blocking_read().machine.store().current_revision());
-    while selection.step(state.blocking_read().machine.store(), &|_| true) {}
+    while selection.step(state.blocking_read().machine.store(), &|_| true) {
+        selection.read_rows(state)?;
+    }
     Ok(selection.finish(state, &state.stamps())?.changes)
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use authors::{Authorship, Reader, Selection, Series};
 use member::message::{Message, ToBases};
 use member::requests::events::{self, Touched};
+use member::shared::history::OverlayHistory;
 use member::v2_watch::changes as v2_changes;
 use proto::etch::{
     ChangesRequest, ChangesResponse, EventsRequest, EventsResponse, MomentRequest, MomentResponse,
@@ -49,10 +50,20 @@ impl Handle {
             };
             let mut selection =
                 Selection::new(&request, complete(state.blocking_read().machine.store()));
+            let mut overlay = None;
             while selection.step(state.blocking_read().machine.store(), &may_read) {
                 if !is_wanted.load(Ordering::Relaxed) {
                     return Err(EtcdError::Stopped);
                 }
+                if !selection.needs_rows() {
+                    continue;
+                }
+
+                // Copying the overlay blocks writes, so one copy serves all steps. The requested rows
+                // that it lacks are in the database already, and so in every later view.
+                let overlay = overlay.get_or_insert_with(|| state.blocking_read().overlay.clone());
+                let rows = OverlayHistory { overlay, view: &state.view() };
+                settle(inner, selection.read_rows(&rows).map(Ok))?;
             }
             settle(inner, selection.finish(state, &state.stamps()).map(Ok))
         })

@@ -11,8 +11,8 @@ use super::followers::{self, events, renewals};
 use super::options::Options;
 use super::run::{Run, Samples};
 use super::{
-    beyond_memory, dns, failover, features, files, kubernetes, lost_leases, maintenance, proxy,
-    scale, sizing, stalls, stored, templates, typical, update_rate,
+    beyond_memory, dns, failover, features, files, history, kubernetes, lost_leases, maintenance,
+    proxy, scale, sizing, stalls, stored, templates, typical, update_rate,
 };
 use crate::load::{Kind, Load};
 
@@ -160,6 +160,11 @@ const FLOODS: &[Row] = &[
 
 const LARGE: &[Row] = &[
     other("files", "etcdctl apply, export and diff of --keys keys", files::measure),
+    other(
+        "history",
+        "etcdctl history of --keys / 10 changes, and of a tenth of that",
+        history::measure,
+    ),
     other("start", "memory and restart after single puts", stored::after_puts),
     other("start-txn", "memory and restart after transactions of 500 puts", stored::after_txns),
     other(

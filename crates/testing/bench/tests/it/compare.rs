@@ -92,6 +92,12 @@ fn the_author_archive_and_replay_benchmarks_report_their_costs() {
 }
 
 #[test]
+fn the_history_benchmark_compares_a_short_history_with_a_long_one() {
+    let value = measure("--only history --keys 100");
+    assert!(value("history", 0, "sparse: growth") > 0.0 && value("history", 0, "v2: growth") > 0.0);
+}
+
+#[test]
 fn the_large_store_benchmarks_run_all_their_phases() {
     let value = measure("--only huge --keys 2000 --value-bytes 100 --window 0.05");
     assert!(value("scale", 0, "PageOlderMs") > 0.0 && value("scale", 0, "DeleteFailures") < 1.0);
