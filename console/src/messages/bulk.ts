@@ -9,8 +9,8 @@ export const bulk = {
   toCluster: ["Copy to another cluster", "复制到其他集群"],
   readingKeys: ["Reading the keys…", "正在读取键…"],
   exportNote: [
-    "{count:key|keys}. Leases and TTLs are not exported.",
-    "共 {count} 个键。不包含租约和存活时间。",
+    "{count:key|keys}. Keys with a lease or TTL are left out.",
+    "共 {count} 个键。不包含带有租约或存活时间的键。",
   ],
   otherConsole: ["Address of a member of the other cluster", "目标集群某个成员的地址"],
   otherConsoleHint: [
@@ -157,10 +157,6 @@ export const bulk = {
     "Back to revision {revision}, written at {time}.",
     "回退到修订版本 {revision}（写入于 {time}）。",
   ],
-  revisionsWithoutTime: [
-    "The time of the next {count:revision|revisions} is not known, and may be earlier.",
-    "其后的 {count} 个修订版本没有时间记录，可能更早。",
-  ],
   revisionsDisordered: [
     "The members' clocks differ: the time of {count:revision|revisions} contradicts this choice.",
     "成员的时钟不一致：有 {count} 个修订版本的时间与此选择矛盾。",
@@ -197,6 +193,10 @@ export const bulk = {
     "No revision has a timestamp: Go's etcd and --record-authors=false do not record them. Enter a revision number.",
     "没有任何修订版本带有时间：Go 版 etcd 和 --record-authors=false 不记录时间。请输入修订版本号。",
   ],
+  momentUncertain: [
+    "Some changes have no timestamp, so any revision from {first} to {last} may have been current at that time. Enter a revision number.",
+    "部分变更没有时间记录，该时间对应的修订版本可能是 {first} 到 {last} 中的任意一个。请输入修订版本号。",
+  ],
   momentBeforeAll: [
     "The store was empty at that time. Choose a later time from the Changes view.",
     "该时间存储还是空的。请选择更晚的时间，可在“变更”视图中查看。",
@@ -232,6 +232,22 @@ export const bulk = {
   cutOff: [
     "This output of etcdctl is cut off. List the keys again without --limit or a filter.",
     "此 etcdctl 输出不完整。请去掉 --limit 或筛选条件后重新列出。",
+  ],
+  unfinished: [
+    "This export is cut off: it lacks the line “{line}”. Export or copy it again.",
+    "此导出文件不完整：缺少“{line}”这一行。请重新导出或复制。",
+  ],
+  severalDocuments: [
+    "The file has several YAML documents, which may be alternatives. Import one at a time.",
+    "文件包含多个 YAML 文档，它们可能是互斥的配置。请每次只导入一个。",
+  ],
+  encrypted: [
+    "The file is encrypted with SOPS. Import the output of “sops -d” instead.",
+    "文件已用 SOPS 加密。请改为导入“sops -d”的输出。",
+  ],
+  v2Listing: [
+    "This is a listing of the v2 API. Use Export in the v2 store, or “etcdctl export --v2”.",
+    "这是 v2 API 的列表输出。请在 v2 存储中使用“导出”，或使用“etcdctl export --v2”。",
   ],
   noValues: [
     "This output of etcdctl has no values, as after --keys-only. Use “etcdctl export”.",

@@ -1,6 +1,7 @@
 /** Keys and values as files, for import and export. Keys are written as the console shows them. */
 
 import { type Bytes, fromBase64, fromText, parse, show, toBase64, toText } from "./bytes";
+import { checkComplete, markComplete } from "./completeness";
 import { readEnv } from "./env";
 import { readJson } from "./json";
 import { limiter } from "./limits";
@@ -22,6 +23,8 @@ export interface Pair {
 const BASE64 = "$base64";
 /** Also ends a YAML alias that holds itself. */
 const DEPTH_MAX = 100;
+/** The flags with which Consul marks its locks and semaphores. */
+const CONSUL_LOCKS = ["3304740253564472344", "16210313421097356768"].map(Number);
 
 /** Returns the format that the name of a file states, if it does. */
 export function formatOfFile(name: string): ImportFormat | undefined {
@@ -49,12 +52,14 @@ export async function writeFile(pairs: Pair[], format: ExportFormat): Promise<st
       if (text === null) throw new Refusal("binaryInProperties", { key: show(key) });
       return [show(key), text];
     };
-    return writeProperties(pairs.map(line));
+    return markComplete(writeProperties(pairs.map(line)));
   }
   const content = Object.fromEntries(
     pairs.map(({ key, value }) => [show(key), toText(value) ?? { [BASE64]: toBase64(value) }]),
   );
-  if (format === "yaml") return (await import("./yaml")).writeYaml(content);
+  // JSON shows by its closing brace that it is complete, and so does YAML without keys.
+  if (format === "yaml" && pairs.length > 0)
+    return markComplete((await import("./yaml")).writeYaml(content));
   return `${JSON.stringify(content, null, 2)}\n`;
 }
 
@@ -64,6 +69,8 @@ export async function writeFile(pairs: Pair[], format: ExportFormat): Promise<st
  */
 export async function readFile(content: string, format: ImportFormat): Promise<Pair[]> {
   const text = content.replace(/^\ufeff/, "");
+  checkComplete(text);
+
   const pairs = new Map<Bytes, Bytes>();
   const count = limiter();
   const add: Add = (key, value) => {
@@ -72,12 +79,17 @@ export async function readFile(content: string, format: ImportFormat): Promise<P
     pairs.set(key, value);
   };
   if (format === "properties" || format === "env") {
-    for (const [name, value] of (format === "env" ? readEnv : readProperties)(text))
+    for (const [name, value] of (format === "env" ? readEnv : readProperties)(text)) {
+      if (name === "sops_mac" && isCiphertext(value)) throw new Refusal("encrypted");
       flatten(name, value, add);
+    }
   } else if (format === "json") {
     addDocument(readJson(text), add);
   } else {
-    for (const document of (await import("./yaml")).readYaml(text)) addDocument(document, add);
+    // Several documents are usually alternatives, such as Spring's profiles.
+    const documents = (await import("./yaml")).readYaml(text);
+    if (documents.length > 1) throw new Refusal("severalDocuments");
+    if (documents.length === 1) addDocument(documents[0], add);
   }
   return [...pairs].map(([key, value]) => ({ key, value }));
 }
@@ -90,10 +102,28 @@ function addDocument(content: unknown, add: Add): void {
     for (const entry of content) addConsulEntry(entry, add);
   } else if (isObject(content.header) && (Array.isArray(content.kvs) || isEmptyRange(content))) {
     addListing(content, add);
+  } else if (isV2Listing(content)) {
+    throw new Refusal("v2Listing");
   } else {
+    refuseEncrypted(content);
     for (const [name, inner] of Object.entries(content)) flatten(name, inner, add);
   }
 }
+
+/** Whether this is a response of the v2 API, or a directory from one. */
+function isV2Listing(content: Record<string, unknown>): boolean {
+  const { node, nodes } = content;
+  const hasNode = isObject(node) && ("dir" in node || "modifiedIndex" in node);
+  return ("action" in content && hasNode) || ("dir" in content && Array.isArray(nodes));
+}
+
+/** The values in a file of SOPS are ciphertext, which would replace the passwords. */
+function refuseEncrypted({ sops }: Record<string, unknown>): void {
+  if (isObject(sops) && isCiphertext(sops.mac)) throw new Refusal("encrypted");
+}
+
+const isCiphertext = (value: unknown): boolean =>
+  typeof value === "string" && value.startsWith("ENC[");
 
 /** Whether this is what etcdctl prints if it has found no key. */
 const isEmptyRange = ({ header, count, more, ...rest }: Record<string, unknown>): boolean =>
@@ -106,12 +136,15 @@ function addListing({ kvs, more, count }: Record<string, unknown>, add: Add): vo
   if (pairs.length > 0 && pairs.every((pair) => pair?.value === undefined))
     throw new Refusal("noValues");
 
-  for (const pair of pairs) add(decode(pair?.key, "kvs"), decode(pair?.value, "kvs"));
+  // Without its lease, a lock or a registration would stay for ever.
+  for (const pair of pairs.filter((pair) => !Number(pair?.lease)))
+    add(decode(pair?.key, "kvs"), decode(pair?.value, "kvs"));
 }
 
 /** Consul's command writes the names in lower case, its HTTP API with capitals. */
 function addConsulEntry(entry: unknown, add: Add): void {
   if (!isObject(entry)) throw new Refusal("noObject");
+  if ("modifiedIndex" in entry) throw new Refusal("v2Listing");
   const name = entry.key ?? entry.Key;
   if (typeof name !== "string") throw new Refusal("noObject");
   const encoded = entry.value ?? entry.Value;
@@ -125,22 +158,35 @@ function addConsulEntry(entry: unknown, add: Add): void {
   }
 
   const isFolder = name.endsWith("/") && value === "";
-  if (!isFolder) add(fromText(name), value);
+  const hasSession = Boolean(entry.session ?? entry.Session);
+  const isLock = hasSession || CONSUL_LOCKS.includes(Number(entry.flags ?? entry.Flags));
+  if (!isFolder && !isLock) add(fromText(name), value);
 }
 
-function flatten(name: string, content: unknown, add: Add, depth = 0): void {
+/** Adds the keys that `content` stands for. Returns whether there were any. */
+function flatten(name: string, content: unknown, add: Add, depth = 0): boolean {
   if (depth > DEPTH_MAX) throw new Refusal("tooDeep", { levels: DEPTH_MAX });
-  const children = isObject(content) ? Object.entries(content) : [];
-  if (children.length === 0) {
-    const text = isObject(content) ? JSON.stringify(content) : String(content ?? "");
+  if (!isObject(content)) {
+    const text = String(content ?? "");
     if (/\p{Surrogate}/u.test(`${name} ${text}`)) throw new Refusal("halfCharacter", { key: name });
     add(parse(name), fromText(text));
-  } else if (children.length === 1 && children[0]?.[0] === BASE64) {
-    add(parse(name), decode(children[0][1], name));
-  } else {
-    const folder = name.endsWith(separator.value) ? name : name + separator.value;
-    for (const [child, inner] of children) flatten(folder + child, inner, add, depth + 1);
+    return true;
   }
+
+  refuseEncrypted(content);
+  const children = Object.entries(content);
+  if (children.length === 1 && children[0]?.[0] === BASE64) {
+    add(parse(name), decode(children[0][1], name));
+    return true;
+  }
+
+  const folder = name.endsWith(separator.value) ? name : name + separator.value;
+  const added = children.map(([child, inner]) => flatten(folder + child, inner, add, depth + 1));
+  if (added.includes(true)) return true;
+
+  // An empty list has no items, but an empty map can switch something on, as Traefik's `tls` does.
+  if (Array.isArray(content)) return false;
+  return flatten(name, "", add, depth);
 }
 
 function decode(base64: unknown, key: string): Bytes {

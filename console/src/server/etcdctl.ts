@@ -5,8 +5,6 @@ import { knownCluster, ownUrlsOf, usableUrlsOf } from "./cluster";
 import { credentials } from "./http";
 import { rightsIn, type StoreName, session } from "./session";
 
-const DEFAULT_URL = /^http:\/\/(127\.0\.0\.1|localhost):2379$/;
-
 /** Returns the member's client URL. The page's own address may serve nothing but the page. */
 export function clientUrl(): string {
   const { members = [], local } = knownCluster.value ?? {};
@@ -25,7 +23,8 @@ export function etcdctl(store: StoreName = "v3"): string {
   // A user who is known by a client certificate has no password for etcdctl to ask for.
   const hasPassword = store === "v2" ? credentials.v2 : credentials.token;
   const flags = session.value?.access?.etcdctl_flags ?? [
-    ...(DEFAULT_URL.test(url) ? [] : [`--endpoints=${url}`]),
+    // Even the default is named, because the shell may export the endpoint of another cluster.
+    `--endpoints=${url}`,
     ...(user && hasPassword ? [`--${store === "v2" ? "username" : "user"}=${user}`] : []),
   ];
   return [store === "v2" ? "ETCDCTL_API=2 etcdctl" : "etcdctl", ...flags.map(quoted)].join(" ");

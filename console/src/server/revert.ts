@@ -16,7 +16,6 @@ import { endedLeases, isCompacted, listSpan, readKeys, v3 } from "./v3";
 export interface Chosen {
   revision: number;
   unixMs?: number;
-  unknown?: number;
   disordered?: number;
 }
 
@@ -70,6 +69,12 @@ async function choose(ms: number): Promise<Chosen> {
       : new Refusal("momentUnknown");
   }
   if (found.revision === 1) throw new Refusal("momentBeforeAll");
+
+  // A change without a time may be older than `ms`, so reverting it could go too far back.
+  if (found.unknown > 0) {
+    const last = found.revision + found.unknown;
+    throw new Refusal("momentUncertain", { first: String(found.revision), last: String(last) });
+  }
   return found;
 }
 

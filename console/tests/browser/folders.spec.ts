@@ -223,8 +223,7 @@ test("an import shows old and new values, and guesses no encoding", async ({
   expect(await cluster.content(home)).toEqual({
     title: "中文",
     logo: expect.anything(),
-    hosts: "[]",
-    labels: "{}",
+    labels: "",
     PORT: "5432",
     URL: "a b",
     "db/user": "ann",
@@ -284,6 +283,22 @@ test("v2: the root, a directory in the way, and hidden nodes", async ({ ui, clus
   await ui.click("delete", ui.dialog);
   await ui.sees("hiddenNodes", { key: `${home}dir/` });
 });
+
+for (const store of STORES) {
+  test(`${store}: an export leaves out the keys that expire`, async ({ ui, cluster, home }) => {
+    await cluster.put({ [`${home}plain`]: "1" }, store);
+    if (store === "v3") {
+      await cluster.put({ [`${home}lock`]: "held" }, store, await cluster.grantLease(3600));
+    } else {
+      await cluster.v2("PUT", `keys${home}lock`, { value: "held", ttl: 3600 });
+      await cluster.v2("PUT", `keys${home}session`, { dir: true, ttl: 3600 });
+      await cluster.put({ [`${home}session/owner`]: "me" }, store);
+    }
+    await ui.open(cluster, `keys?store=${store}&folder=${home}`);
+    await choose(ui, "export");
+    await ui.sees("exportNote", { count: 1 });
+  });
+}
 
 test("pasted text that is wrong is explained and kept", async ({ ui, cluster, home }) => {
   await ui.open(cluster, `keys?prefix=${home}`);

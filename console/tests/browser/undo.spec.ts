@@ -160,6 +160,26 @@ test("what cannot come back is named: an ended lease, and a compacted past", asy
   await ui.click("anHourAgo");
   await expect(ui.dialog.getByRole("code")).toContainText("--to-time");
   expect(await cluster.content("/my app/")).toEqual({});
+
+  await ui.click("cancel");
+  await ui.go("keys?prefix=/");
+  await choose(ui, "revertFolder");
+  await ui.enter("revertTo", revision);
+  await expect(ui.dialog.getByRole("code")).toContainText("--prefix --allow-root /");
+});
+
+test("a revert to a time does not cross changes without a time", async ({ ui, startCluster }) => {
+  const cluster = await startCluster(1);
+  await cluster.put({ "/app/a": "1" });
+  // This commits the put with its time, which a replay without authors would lose.
+  await cluster.call("maintenance/defragment", {});
+  await cluster.members[0]?.restart("--record-authors=false");
+  await cluster.put({ "/app/b": "2" });
+  const now = new Date().toISOString();
+  await ui.open(cluster, "keys?prefix=/app/", "");
+  await choose(ui, "revertFolder");
+  await ui.enter("revertTo", now);
+  await ui.sees("momentUncertain", { first: "2", last: "3" });
 });
 
 test("v3: a row of Changes reverts only the keys of its revision", async ({

@@ -37,6 +37,13 @@ for (const format of EXPORT_FORMATS) {
     expect(again.size).toBe(pairs.length);
   });
 
+  test(`${format}: an export that is cut off at a line end is refused`, async () => {
+    const pairs = (["a", "b"] as Bytes[]).map((key) => ({ key, value: key }));
+    const lines = (await writeFile(pairs, format)).trimEnd().split("\n");
+    for (let count = 1; count < lines.length; count++)
+      await expect(read(lines.slice(0, count).join("\n"), format)).rejects.toThrow();
+  });
+
   test(`${format}: files are read as editors save them`, async () => {
     const text = {
       json: '{\n\t"a": {"b": "é"}\n}\n',
@@ -79,6 +86,11 @@ test("JSON and YAML are read as etcdctl reads them", async () => {
 test("files of other programs", async () => {
   const cases: [ImportFormat, string | Buffer, Record<string, string>][] = [
     [
+      "json",
+      '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="},{"key":"Yg==","value":"MQ==","lease":7}]}',
+      { a: "1" },
+    ],
+    [
       "properties",
       "a:1\n  b   2 \nc=x\\\n   y\nd\ne\\=f=\\u952e",
       { a: "1", b: "2 ", c: "xy", d: "", "e=f": "键" },
@@ -99,6 +111,7 @@ test("a file that could be misread is refused", async () => {
     ["properties", Buffer.from("613dd6d0cec4", "hex"), "unknownEncoding"],
     ["properties", Buffer.from("fffe0000610000003d000000", "hex"), "unknownEncoding"],
     ["properties", "[db]\nport=1", "iniSection"],
+    ["env", "A=ENC[AES256_GCM,data:eA==]\nsops_mac=ENC[AES256_GCM,data:eA==]", "encrypted"],
     ["env", "A=1\nB", "badEnvLine"],
     ["env", 'A="1\nB=2', "badEnvQuote"],
     ["env", "A='1'2", "badEnvQuote"],

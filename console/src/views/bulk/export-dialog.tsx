@@ -14,7 +14,7 @@ import {
 import { exportName, renamed } from "../../model/places";
 import { commonParent, foldersAbove, type Target } from "../../model/spans";
 import { collect } from "../../server/plans";
-import { isDirectory } from "../../server/store";
+import { isDirectory, type Stored } from "../../server/store";
 import { Button } from "../../ui/button";
 import { download, Field, Select } from "../../ui/controls";
 import { Dialog } from "../../ui/dialog";
@@ -35,7 +35,7 @@ export const FORMAT_NAMES: Record<ImportFormat, string> = {
 export function ExportDialog({ onClose, ...subject }: Subject & { onClose: () => void }) {
   const loaded = useLoad(async (signal): Promise<Pair[]> => {
     const items = await collect(store.value, subject.targets, signal);
-    return items.flatMap(({ key, value }) => (isDirectory(store.value, key) ? [] : { key, value }));
+    return lasting(items).filter(({ key }) => !isDirectory(store.value, key));
   }, []);
   const [format, setFormat] = useState<ExportFormat>("json");
   const [address, setAddress] = useState("");
@@ -94,6 +94,16 @@ export function ExportDialog({ onClose, ...subject }: Subject & { onClose: () =>
       </div>
     </Dialog>
   );
+}
+
+/** Leaves out the keys that expire. Imported, a lock or a registration would stay for ever. */
+function lasting(items: Stored[]): Pair[] {
+  const expiring = new Set(items.filter(({ lease, ttl }) => lease || ttl).map(({ key }) => key));
+  // A v2 directory takes its keys along when it expires.
+  const expires = (key: Bytes) =>
+    expiring.has(key) ||
+    (store.value.name === "v2" && foldersAbove(key).some((it) => expiring.has(it)));
+  return items.flatMap(({ key, value }) => (expires(key) ? [] : { key, value }));
 }
 
 /** Returns the folder that an import replaces with its destination. */

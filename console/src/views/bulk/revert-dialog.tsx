@@ -122,12 +122,11 @@ function advice(error: unknown, target: Target, moment?: Moment) {
   return command && <Command text={command} />;
 }
 
-function Choice({ revision, unixMs, unknown, disordered }: Chosen) {
+function Choice({ revision, unixMs, disordered }: Chosen) {
   const values = { revision: String(revision), time: unixMs ? clockText(unixMs) : "" };
   return (
-    <Notice tone={unknown || disordered ? "warn" : "info"}>
+    <Notice tone={disordered ? "warn" : "info"}>
       <p>{t(unixMs ? "backToTime" : "backToRevision", values)}</p>
-      {unknown ? <p>{t("revisionsWithoutTime", { count: unknown })}</p> : null}
       {disordered ? <p>{t("revisionsDisordered", { count: disordered })}</p> : null}
     </Notice>
   );
@@ -141,5 +140,8 @@ function commandOf({ key, isFolder }: Target, moment: Moment, flags: string): st
     "revision" in moment
       ? `--to-revision ${moment.revision}`
       : `--to-time ${new Date(moment.ms).toISOString()}`;
-  return `${etcdctl()} revert${flags} ${to} ${isFolder ? "--prefix " : ""}${text.startsWith("-") ? "-- " : ""}${quoted(text)}`;
+  const isRoot = text === "" || text === "/";
+  const range = isFolder ? `--prefix ${isRoot ? "--allow-root " : ""}` : "";
+  const endOfFlags = text.startsWith("-") ? "-- " : "";
+  return `${etcdctl()} revert${flags} ${to} ${range}${endOfFlags}${quoted(text)}`;
 }
