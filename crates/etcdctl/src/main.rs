@@ -12,6 +12,7 @@ mod by_data;
 mod choose;
 mod completion;
 mod global_flags;
+mod isolated;
 mod lone_member;
 mod man;
 mod open_access;
@@ -28,7 +29,14 @@ fn main() {
     let program = PathBuf::from(args.next().unwrap_or_default());
     let args: Vec<OsString> = args.collect();
     let run = if program.ends_with("confd") { v3::template::run_as_confd } else { choose::run };
-    let code = run(&args).map_or_else(cli::Stop::report, |()| 0);
+
+    let outcome = match args.split_first() {
+        Some((first, rest)) if first == isolated::FLAG => {
+            Err(isolated::restart(program.as_os_str(), rest))
+        }
+        _ => run(&args).map_err(|stop| stop.map_hints(isolated::direct)),
+    };
+    let code = outcome.map_or_else(cli::Stop::report, |()| 0);
     // Another thread may still be looking up a host name. The process must not wait for it.
     std::process::exit(code);
 }

@@ -73,7 +73,7 @@ pub(crate) async fn warn(mut config: Config) {
 
     for opening in found {
         note(&format!("warning: {}", opening.warning()));
-        hint(opening.remedy());
+        hint(&crate::isolated::direct(opening.remedy()));
     }
 }
 

@@ -14,6 +14,7 @@ mod archive;
 mod auth;
 mod check;
 mod compaction;
+mod consent;
 mod console;
 mod defrag;
 mod del;
@@ -35,7 +36,7 @@ mod number;
 mod past;
 mod put;
 mod range;
-mod rerun;
+pub(crate) mod rerun;
 mod revert;
 mod role;
 mod service;
@@ -173,6 +174,7 @@ pub(crate) static PROGRAM: Program = Program {
         crate::man::COMMAND.in_section(OTHERS),
     ],
     notes: "Environment variables can set these flags, too: ETCDCTL_ENDPOINTS sets --endpoints.\n\
+            With --isolated as the first argument, they set only the password of the same user.\n\
             Without ETCDCTL_API, the commands of v2 work too; `etcdctl help COMMAND` describes them:\n\
             backup, cluster-health, exec-watch, import, ls, mk, mkdir, rm, rmdir, set, setdir, update,\n\
             updatedir.\n",

@@ -23,7 +23,7 @@ const REFUSALS: &[(Reason, &str)] = &[
     (Reason::NoLogin, "auth is enabled: log in with --user NAME:PASSWORD, or set ETCDCTL_USER"),
     (
         Reason::WrongPassword,
-        "check the name and the password; root can set a new one with `etcdctl user passwd NAME`",
+        "check the name and the password; root can set a new one with `user passwd NAME`",
     ),
     (
         Reason::UserWithoutPassword,
@@ -35,7 +35,7 @@ const REFUSALS: &[(Reason, &str)] = &[
     ),
     (
         Reason::PermissionDenied,
-        "none of the user's roles allows this: use --user root, or have root run `etcdctl role grant-permission`",
+        "none of the user's roles allows this: use --user root, or have root run `role grant-permission`",
     ),
     (Reason::NoRootUser, "create it first: `etcdctl user add root`"),
     (Reason::NoRootRole, "grant it first: `etcdctl user grant-role root root`"),

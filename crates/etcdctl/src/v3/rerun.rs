@@ -1,51 +1,79 @@
-//! Builds the command lines that hints suggest.
+//! Builds the command lines that `apply` and `revert` print.
+//!
+//! Invariants: a line means the same in every shell and directory, and on no other cluster.
 
-use cli::{Call, quote};
+use std::ffi::OsStr;
+use std::path::Path;
 
-/// The global flags that say how to reach the cluster and who the user is.
-const CONNECTION_FLAGS: [&str; 9] = [
-    "endpoints",
-    "discovery-srv",
-    "discovery-srv-name",
-    "cacert",
-    "cert",
-    "key",
-    "user",
-    "password-file",
-    "max-request-bytes",
-];
-const CONNECTION_SWITCHES: [&str; 3] =
-    ["insecure-transport", "insecure-skip-tls-verify", "insecure-discovery"];
+use cli::{Call, Flag, Flags, Kind, Stop, quote};
+use etch_client::etcdserverpb::RangeRequest;
+use etch_client::op;
 
-/// Returns a command line for the same cluster and user as `call`, without the password. `command`
-/// comes before the arguments, and `flags` after them; each flag begins with a space.
-pub(super) fn line(call: &Call, command: &str, arguments: &[&[u8]], flags: &str) -> String {
-    let program = program(call);
-    let quoted = arguments.iter().map(|argument| quote(argument)).collect::<Vec<_>>().join(" ");
+use super::session::{FAILED, Session, failed};
+use crate::isolated;
 
-    let looks_like_flag = |argument: &&[u8]| argument.starts_with(b"-");
-    if arguments.iter().any(looks_like_flag) {
-        return format!("{program} {command}{flags} -- {quoted}");
-    }
-    format!("{program} {command} {quoted}{flags}")
+pub(super) const CLUSTER_ID: Flag = Flag::new(
+    &["cluster-id"],
+    Kind::Text,
+    "fail unless the cluster has this hexadecimal ID; printed commands have it",
+);
+
+/// Makes command lines for the cluster and the user of a session.
+pub(super) struct Printer {
+    program: String,
+    /// The flag that refuses other clusters, to which a tunnel may lead later.
+    binding: String,
 }
 
-fn program(call: &Call) -> String {
-    let globals = &call.globals;
-    let mut line = "etcdctl".to_owned();
+impl Printer {
+    /// Checks `--cluster-id`, with a read of a key that the command reads anyway.
+    pub(super) async fn for_v3(session: &Session, key: &[u8]) -> Result<Self, Stop> {
+        let key = if key.is_empty() { &[0] } else { key };
+        let response = session.client.range(RangeRequest { count_only: true, ..op::get(key) });
+        let id =
+            format!("{:x}", response.await.map_err(failed)?.header.unwrap_or_default().cluster_id);
 
-    for name in CONNECTION_FLAGS.into_iter().filter(|name| globals.is_given(name)) {
-        let value = match name {
-            "endpoints" => globals.texts(name).join(","),
-            "user" => globals.string(name).split(':').next().unwrap_or_default().to_owned(),
-            _ => globals.display(name),
-        };
-        line += &format!(" --{name} {}", quote(value.as_bytes()));
+        let flags = &session.call.flags;
+        let expected = flags.string("cluster-id");
+        if flags.is_given("cluster-id") && expected != id {
+            let text = format!("the endpoints lead to cluster {id}, not to cluster {expected}");
+            return Err(Stop::error(FAILED, text)
+                .with_hint("check --endpoints, and where a tunnel or port-forward leads"));
+        }
+
+        let program = format!("ETCDCTL_API=3 {}", isolated::program(&session.call));
+        Ok(Self { program, binding: format!(" --cluster-id {id}") })
     }
-    for name in CONNECTION_SWITCHES.into_iter().filter(|name| globals.is_given(name)) {
-        line += &format!(" --{name}={}", globals.is(name));
+
+    pub(super) fn for_v2(session: &Session) -> Self {
+        let program = format!("ETCDCTL_API=2 {}", isolated::program(&session.call));
+        Self { program, binding: String::new() }
     }
-    line
+
+    /// Returns a line with `command` before the arguments, and `flags` after them. Each flag begins
+    /// with a space.
+    pub(super) fn line(&self, command: &str, arguments: &[&[u8]], flags: &str) -> String {
+        let Self { program, binding } = self;
+        let quoted = arguments.iter().map(|argument| quote(argument)).collect::<Vec<_>>().join(" ");
+
+        if arguments.iter().any(|argument| argument.starts_with(b"-")) {
+            return format!("{program} {command}{flags}{binding} -- {quoted}");
+        }
+        format!("{program} {command} {quoted}{flags}{binding}")
+    }
+}
+
+/// Repeats the flags of a command, apart from those about confirming it and those in `replaced`.
+/// Returns `None` if one of them names a file that cannot be read again.
+pub(super) fn flags(call: &Call, replaced: &[&str]) -> Option<String> {
+    let is_repeated = |flag: &&Flag| {
+        let name = flag.names[0];
+        call.flags.is_given(name)
+            && !["yes", "dry-run", "looked-at", "cluster-id"].contains(&name)
+            && !replaced.contains(&name)
+    };
+    let table = call.path.iter().flat_map(|command| command.flags);
+    table.filter(is_repeated).map(|repeated| flag(&call.flags, repeated)).collect()
 }
 
 /// Returns those of the switches that are on, each after a space.
@@ -53,8 +81,40 @@ pub(super) fn switches(call: &Call, names: &[&str]) -> String {
     names.iter().filter(|name| call.flags.is(name)).map(|name| format!(" --{name}")).collect()
 }
 
-/// Returns those of the text flags that were given, with their values, each after a space.
-pub(super) fn texts(call: &Call, names: &[&str]) -> String {
-    let given = names.iter().filter(|name| call.flags.is_given(name));
-    given.map(|name| format!(" --{name} {}", quote(&call.flags.bytes(name)))).collect()
+/// Returns a flag after a space; `None` if it was not given, or its file cannot be read again.
+pub(crate) fn flag(flags: &Flags, flag: &Flag) -> Option<String> {
+    let name = flag.names[0];
+    if !flags.is_given(name) {
+        return None;
+    }
+
+    let is_url = gourl::Url::split(&flags.string(name)).scheme().is_some();
+    let values = match flag.kind {
+        Kind::Switch if flags.is(name) => return Some(format!(" --{name}")),
+        Kind::Switch => return Some(format!(" --{name}=false")),
+        Kind::Number | Kind::Time => vec![flags.display(name).into_bytes()],
+        _ if name == "endpoints" => {
+            let urls = flags.list(name).into_iter().map(|url| gourl::without_password(&url));
+            vec![urls.collect::<Vec<_>>().join(",").into_bytes()]
+        }
+        Kind::Path if is_url => vec![gourl::without_password(&flags.string(name)).into_bytes()],
+        // `Flags` has only the last value as bytes.
+        Kind::Path if flags.texts(name).len() == 1 => vec![path(flags.text(name)?)?],
+        Kind::Path => {
+            flags.texts(name).iter().map(|it| path(it.as_ref())).collect::<Option<_>>()?
+        }
+        Kind::Texts => flags.texts(name).into_iter().map(String::into_bytes).collect(),
+        Kind::Text | Kind::Choice(_) => vec![flags.bytes(name)],
+    };
+    Some(values.iter().map(|value| format!(" --{name} {}", quote(value))).collect())
+}
+
+/// Returns the absolute form of a path; `None` if another process would read something else there,
+/// as with standard input and `<(…)`.
+pub(super) fn path(path: &OsStr) -> Option<Vec<u8>> {
+    let absolute = std::path::absolute(path).ok().filter(|_| path != "-")?;
+    let is_own =
+        ["/dev/stdin", "/dev/fd", "/proc"].iter().any(|it| absolute.starts_with(Path::new(it)));
+    let is_pipe = absolute.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir());
+    (!is_own && !is_pipe).then(|| absolute.into_os_string().into_encoded_bytes())
 }

@@ -7,19 +7,22 @@
 mod coverage;
 mod plan;
 mod preview;
+mod undo;
 
 use archive::Target;
-use cli::{Call, Clock, Command, Flag, Kind, Stop, hint, note};
+use cli::{Call, Clock, Command, Flag, Kind, Stop, hint};
 use etch_client::etcdserverpb::RangeRequest;
 use offline::archive::{HISTORY, IDENTITY};
 
+use super::consent::{self, DRY_RUN, HIDE_VALUES, SHOW_VALUES, YES};
 use super::past::{self, FROM, Source};
 use super::range::{PREFIX, Range};
-use super::rerun;
-use super::session::{self, BAD_ARGUMENTS, FAILED, Session, failed};
-use super::writer::{Leases, Purpose, Writer};
+use super::rerun::{self, CLUSTER_ID, Printer};
+use super::session::{self, BAD_ARGUMENTS, FAILED, Session, UNMET, failed};
+use super::writer::{Leases, Purpose, Revisions, Writer};
 use plan::{Plan, Rules};
 use preview::Preview;
+use undo::Undo;
 
 const FLAGS: &[Flag] = &[
     PREFIX,
@@ -29,7 +32,17 @@ const FLAGS: &[Flag] = &[
         "revert to this time, such as '10 minutes ago' or 2026-12-24T17:59:00Z",
     ),
     Flag::number(&["to-revision"], "revert to this revision"),
-    Flag::new(&["yes", "y"], Kind::Switch, "write without asking"),
+    Flag::new(
+        &["undo"],
+        Kind::Texts,
+        "revert only what one command wrote in these revisions, such as 42,44-47",
+    ),
+    Flag::new(&["allow-root"], Kind::Switch, "allow the prefix / or an empty one"),
+    YES,
+    DRY_RUN,
+    SHOW_VALUES,
+    HIDE_VALUES,
+    CLUSTER_ID,
     Flag::number(
         &["looked-at"],
         "revision of an earlier preview; keys that have changed since are not written",
@@ -61,73 +74,149 @@ pub(crate) const COMMAND: Command = Command::new(
     "Shows what would be created, changed and deleted, and writes only with --yes or after asking\n\
      on a terminal. Keys with a lease are listed and skipped. Keys are written in batches of up\n\
      to 128; if interrupted, it prints the command to resume. With a snapshot file, the default\n\
-     is its state. For v2 keys, use `export --v2 --from` and `apply --v2`.\n\
+     is its state. Exits with 75 if others have changed keys, or if a lease keeps a permanent key\n\
+     from being restored. For v2 keys, use `export --v2 --from` and `apply --v2`.\n\
      Example: etcdctl revert --prefix /app/ --to-time '10 minutes ago'",
 );
 
 fn run(call: &Call) -> Result<(), Stop> {
+    check_arguments(call)?;
     let clock = Clock::local();
-    let target = target(call, &clock)?;
+    let undone = undone(call)?;
+    let target = target(call, undone.as_ref(), &clock)?;
+
     session::run(call, async |session: Session| {
+        let printer = Printer::for_v3(&session, call.bytes(0)).await?;
         let may_miss_v2 = coverage::check(&session).await?;
-        let (mut plan, revisions) =
-            session::until_interrupted(look(&session, target, &clock)).await?;
-        let Revisions { old, looked } = revisions;
+        let (plan, states) =
+            session::until_interrupted(look(&session, target, undone.as_ref(), &clock)).await?;
+
+        if plan.changed > 0 && !call.flags.is("skip-changed") && !call.flags.is("dry-run") {
+            let text =
+                "nothing was written, because others have changed keys since those revisions";
+            return Err(Stop::error(UNMET, text).with_hint("--skip-changed undoes the other keys"));
+        }
+
+        let unrestored = plan.unrestored;
         if plan.is_empty() {
-            if !call.flags.is("prefix") && keys(call).any(|key| key.ends_with(b"/")) {
-                hint("that is a single key; for all keys with this prefix, add --prefix");
-            }
-            if may_miss_v2 {
-                hint("v2 keys were not looked at, because revert covers only v3 keys");
-            }
-            return Ok(());
+            explain_empty_plan(call, may_miss_v2);
+        } else {
+            write(&session, &printer, plan, states).await?;
         }
-        let source = rerun::texts(call, &["from", "identity", "history"]);
-        let again =
-            command(call, &format!("{source} --to-revision {old} --looked-at {looked} --yes"));
-        if !call.flags.is("yes")
-            && !session::until_interrupted(session::confirm("Write these changes?")).await?
-        {
-            note("nothing was written");
-            hint(&format!("to write exactly this: {again}"));
-            return Ok(());
+
+        if unrestored > 0 && !call.flags.is("dry-run") {
+            let text = format!(
+                "{unrestored} of the skipped keys are or were permanent, and stay unrestored"
+            );
+            return Err(Stop::error(UNMET, text)
+                .with_hint("add --include-leased, or delete those whose earlier lease is gone"));
         }
-        let purpose = Purpose::Revert { skips_changed: call.flags.is("skip-changed") };
-        let mut writer = Writer::new(&session.client, purpose);
-        let total = plan.left();
-        let outcome = session::until_interrupted(writer.write(total, &mut || plan.take())).await;
-        note(&writer.summary());
-        if writer.has_written() {
-            hint(&format!("to undo: {}", command(call, &format!(" --to-revision {looked}"))));
-        }
-        let skip = if writer.has_met_changes() { " --skip-changed" } else { "" };
-        let has_begun = writer.has_written() || writer.has_met_changes();
-        outcome
-            .map_err(|stop| stop.with_hints(has_begun.then(|| format!("to resume: {again}{skip}"))))
+        Ok(())
     })
 }
 
-fn target(call: &Call, clock: &Clock) -> Result<Target, Stop> {
-    let (flags, fail) = (&call.flags, |text: &str| Err(Stop::error(BAD_ARGUMENTS, text)));
+fn explain_empty_plan(call: &Call, may_miss_v2: bool) {
+    if !call.flags.is("prefix") && keys(call).any(|key| key.ends_with(b"/")) {
+        hint("that is a single key; for all keys with this prefix, add --prefix");
+    }
+    if may_miss_v2 {
+        hint("v2 keys were not looked at, because revert covers only v3 keys");
+    }
+}
+
+/// Writes a plan if the user agrees.
+async fn write(
+    session: &Session,
+    printer: &Printer,
+    mut plan: Plan,
+    states: States,
+) -> Result<(), Stop> {
+    let call = &session.call;
+    let arguments: Vec<_> = keys(call).collect();
+    let States { old, looked } = states;
+
+    // A relative time would mean another state later.
+    let target =
+        if call.flags.is_given("undo") { String::new() } else { format!(" --to-revision {old}") };
+    let again = |purpose: &str, more: &str| {
+        let added = format!("{target} --looked-at {looked} --yes{more}");
+        match rerun::flags(call, &["to-time", "to-revision"]) {
+            Some(flags) => {
+                format!("{purpose}: {}", printer.line("revert", &arguments, &(flags + &added)))
+            }
+            None => format!("{purpose}, run the command again with{added}"),
+        }
+    };
+    let skip = |is_needed: bool| {
+        if is_needed && !call.flags.is("skip-changed") { " --skip-changed" } else { "" }
+    };
+    if !consent::to_write(call, &again("to write exactly this", skip(plan.changed > 0))).await? {
+        return Ok(());
+    }
+
+    let purpose = Purpose::Revert { skips_changed: call.flags.is("skip-changed") };
+    let mut writer = Writer::new(&session.client, purpose, looked);
+    let total = plan.left();
+    let outcome = session::until_interrupted(writer.write(total, &mut || plan.take())).await;
+
+    let kept = rerun::switches(call, &["prefix", "include-leased", "hide-values"]);
+    writer.report(|undo| printer.line("revert", &arguments, &format!("{kept}{undo}"))).await;
+
+    let resume = again("to resume", skip(writer.has_met_changes()));
+    let has_begun = writer.has_written() || writer.has_met_changes();
+    outcome.map_err(|stop| stop.with_hints(has_begun.then_some(resume)))
+}
+
+fn check_arguments(call: &Call) -> Result<(), Stop> {
+    let (flags, misuse) = (&call.flags, |text: &str| Stop::error(BAD_ARGUMENTS, text));
     if call.arguments.is_empty() || (keys(call).any(<[u8]>::is_empty) && !flags.is("prefix")) {
-        return fail("revert takes keys, or prefixes with --prefix");
+        return Err(misuse("revert takes keys, or prefixes with --prefix"));
     }
     if let Some(name) =
         ["to-revision", "looked-at"].iter().find(|it| flags.is_given(it) && flags.number(it) < 1)
     {
-        return fail(&format!("--{name} must be at least 1"));
+        return Err(misuse(&format!("--{name} must be at least 1")));
     }
-    match (past::time(call, "to-time", clock)?, flags.is_given("to-revision")) {
-        (Some(unix_ms), false) => Ok(Target::Time(unix_ms.cast_unsigned())),
-        (None, true) => Ok(Target::Revision(flags.number("to-revision").cast_unsigned())),
-        (None, false) if flags.is_given("from") && !past::is_archive(call) => Ok(Target::End),
-        _ => fail("give either --to-time or --to-revision"),
+
+    // An undo is limited by its revisions.
+    let is_root = flags.is("prefix") && keys(call).any(|key| matches!(key, b"" | b"/"));
+    if is_root && !flags.is("allow-root") && !flags.is_given("undo") {
+        return Err(misuse("with this prefix, revert would change all keys")
+            .with_hint("check the prefix for an unset variable, or add --allow-root"));
+    }
+    Ok(())
+}
+
+/// Returns the revisions in `--undo`.
+fn undone(call: &Call) -> Result<Option<Revisions>, Stop> {
+    let parse = || {
+        Revisions::parse(&call.flags.list("undo")).ok_or_else(|| {
+            Stop::error(
+                BAD_ARGUMENTS,
+                "--undo takes ascending revisions from 2 on, such as 42,44-47",
+            )
+        })
+    };
+    call.flags.is_given("undo").then(parse).transpose()
+}
+
+/// Returns the latest state that the source must have.
+fn target(call: &Call, undone: Option<&Revisions>, clock: &Clock) -> Result<Target, Stop> {
+    let flags = &call.flags;
+    let revision = flags.is_given("to-revision").then(|| flags.number("to-revision"));
+    match (past::time(call, "to-time", clock)?, revision, undone.and_then(Revisions::last)) {
+        (Some(unix_ms), None, None) => Ok(Target::Time(unix_ms.cast_unsigned())),
+        (None, Some(revision), None) | (None, None, Some(revision)) => {
+            Ok(Target::Revision(revision.cast_unsigned()))
+        }
+        (None, None, None) if flags.is_given("from") && !past::is_archive(call) => Ok(Target::End),
+        _ => Err(Stop::error(BAD_ARGUMENTS, "give one of --undo, --to-time or --to-revision")),
     }
 }
 
 /// The revisions between which a plan was made.
 #[derive(Clone, Copy)]
-struct Revisions {
+struct States {
     /// The revision to revert to, in the source.
     old: i64,
     /// The cluster's revision when the plan was made.
@@ -135,10 +224,16 @@ struct Revisions {
 }
 
 /// Makes the plan, and prints it.
-async fn look(session: &Session, target: Target, clock: &Clock) -> Result<(Plan, Revisions), Stop> {
+async fn look(
+    session: &Session,
+    target: Target,
+    undone: Option<&Revisions>,
+    clock: &Clock,
+) -> Result<(Plan, States), Stop> {
     let (call, cluster) = (&session.call, Source::Cluster(session.client.clone()));
-    let mut preview = Preview::new(session.format)?;
-    let (source, old) = Source::at(session, target, clock).await?;
+    let mut preview = Preview::new(session)?;
+    let (source, latest) = Source::at(session, target, clock).await?;
+    let old = undone.map_or(latest, |undone| undone.runs()[0].start() - 1);
     if old == 1 && matches!(target, Target::Time(_)) {
         let stop = Stop::error(
             FAILED,
@@ -168,15 +263,16 @@ async fn look(session: &Session, target: Target, clock: &Clock) -> Result<(Plan,
         }
         Err(stop) => return Err(stop),
     };
-    let revisions = Revisions { old, looked };
+    let states = States { old, looked };
     let leases = Leases::new(&session.client);
     let keys =
         ranges.iter().map(|it| [source.keys(range(it, old)), cluster.keys(range(it, looked))]);
-    let rules = Rules { leases, includes_leased: call.flags.is("include-leased") };
+    let undo = undone.map(|undone| Undo::new(&source, undone));
+    let rules = Rules { leases, includes_leased: call.flags.is("include-leased"), undo };
     let plan = Plan::make(keys, rules, &mut |step, current, skip| preview.add(step, current, skip))
         .await?;
-    preview.finish(revisions)?;
-    Ok((plan, revisions))
+    preview.finish(states)?;
+    Ok((plan, states))
 }
 
 fn keys(call: &Call) -> impl Iterator<Item = &[u8]> {
@@ -197,10 +293,4 @@ fn ranges(call: &Call) -> Vec<Range> {
         }
     };
     keys.into_iter().map(range).collect()
-}
-
-/// Returns a command line for the same cluster and keys. It omits the password.
-fn command(call: &Call, flags: &str) -> String {
-    let command = format!("revert{}", rerun::switches(call, &["prefix", "include-leased"]));
-    rerun::line(call, &command, &keys(call).collect::<Vec<_>>(), flags)
 }

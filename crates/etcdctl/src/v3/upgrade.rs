@@ -36,7 +36,9 @@ fn run(call: &Call) -> Result<(), Stop> {
                 plan.previous, plan.version
             ));
             plan.consequences.iter().for_each(|it| note(&format!("- {it}")));
-            note("`etcdctl downgrade enable` lowers it again, one release at a time.");
+            note(&crate::isolated::direct(
+                "`etcdctl downgrade enable` lowers it again, one release at a time.",
+            ));
             if !call.flags.is("yes") && !session::confirm("Raise it?").await? {
                 return Err(Stop::error(FAILED, "the cluster version is unchanged")
                     .with_hint("add --yes to raise it"));

@@ -1,14 +1,17 @@
 //! Executes a plan of `revert` or `apply` in transactions that first check that each key is unchanged.
 //!
 //! Invariants: a transaction whose outcome is unknown can be sent again. If the first attempt
-//!             succeeded, the retry's comparisons fail and its keys count as already written.
+//!             succeeded, the retry's comparisons fail, and its revision is looked up.
+//!             The undo names only revisions that are known to be this command's.
 
 mod leases;
+mod lost;
+mod revisions;
 mod step;
 
 use std::collections::VecDeque;
 
-use cli::{ProgressBar, Stop, escape, note};
+use cli::{ProgressBar, Stop, escape, hint, note};
 use etch_client::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etch_client::etcdserverpb::request_op::Request;
 use etch_client::etcdserverpb::{
@@ -17,8 +20,9 @@ use etch_client::etcdserverpb::{
 use etch_client::response_op::Response;
 use etch_client::{Client, Error, Reason, op};
 
-use super::session::{FAILED, failed};
+use super::session::{self, FAILED, UNMET, failed};
 pub(super) use leases::Leases;
+pub(super) use revisions::Revisions;
 pub(super) use step::Step;
 
 /// Transaction limits, within the server's defaults. A batch that is rejected as too large is
@@ -58,16 +62,18 @@ pub(super) struct Writer {
     too_large: u64,
     /// Which size limit the most recent oversized request exceeded.
     size_limit: Option<Reason>,
-    /// Number of keys in a transaction whose outcome is unknown.
-    open: u64,
+    /// The steps of a request whose outcome is unknown.
+    open: Vec<Step>,
     /// Number of changed keys that a transaction without a response may have written first.
     unsure: u64,
-    /// The revision of the last response.
+    /// The revision of the last response, or else of the plan.
     revision: i64,
+    written: Revisions,
 }
 
 impl Writer {
-    pub(super) fn new(client: &Client, purpose: Purpose) -> Self {
+    /// `revision` is that at which the plan has found its keys.
+    pub(super) fn new(client: &Client, purpose: Purpose, revision: i64) -> Self {
         let client = match purpose {
             Purpose::Revert { .. } => client.reverting(),
             Purpose::Apply => client.clone(),
@@ -82,15 +88,16 @@ impl Writer {
             without_lease: 0,
             too_large: 0,
             size_limit: None,
-            open: 0,
+            open: Vec::new(),
             unsure: 0,
-            revision: 0,
+            revision,
+            written: Revisions::default(),
         }
     }
 
     /// Whether a transaction was, or may have been, executed.
     pub(super) fn has_written(&self) -> bool {
-        self.done + self.found_done + self.open + self.unsure > 0
+        self.done + self.found_done + self.unsure > 0 || !self.open.is_empty()
     }
 
     pub(super) fn has_met_changes(&self) -> bool {
@@ -106,7 +113,40 @@ impl Writer {
         if self.purpose == Purpose::Apply { "applied" } else { "reverted" }
     }
 
-    pub(super) fn summary(&self) -> String {
+    /// Says what was written, also after a failure. `undo_line` makes a command from `--undo` flags.
+    pub(super) async fn report(&mut self, undo_line: impl Fn(&str) -> String) {
+        // If the cluster does not respond, the summary says that the outcome is unknown.
+        if !self.open.is_empty() {
+            let _ = session::until_interrupted(async { Ok(self.settle().await) }).await;
+        }
+
+        note(&self.summary());
+        if self.written.last().is_none() {
+            return;
+        }
+        let is_complete = self.open.is_empty() && self.unsure == 0;
+        let purpose = if is_complete { "to undo" } else { "to undo the confirmed writes" };
+        hint(&format!("{purpose}: {}", undo_line(&self.written.undo_flags())));
+    }
+
+    /// Looks for the open request in the history, and returns whether it was executed.
+    async fn settle(&mut self) -> bool {
+        let Ok(Some(revision)) = lost::find(&self.client, &self.open, self.revision).await else {
+            return false;
+        };
+        self.count_written(revision);
+        true
+    }
+
+    /// Records that the open request has made a revision.
+    fn count_written(&mut self, revision: i64) {
+        self.done += self.open.len() as u64;
+        self.open.clear();
+        self.revision = revision;
+        self.written.add(revision..=revision);
+    }
+
+    fn summary(&self) -> String {
         let mut text = format!(
             "{} {} {}",
             self.verb(),
@@ -115,9 +155,9 @@ impl Writer {
         );
         for (count, what) in [
             (self.found_done, "had that state already"),
-            (self.open, "more may have been written"),
+            (self.open.len() as u64, "more may have been written"),
             (self.changed, "left alone, which others have changed"),
-            (self.unsure, "of those may have been written before that"),
+            (self.unsure, "of those may have been written by this command"),
             (self.without_lease, "left alone, whose lease has ended"),
             (self.too_large, "left alone, whose value is too large"),
         ] {
@@ -152,6 +192,12 @@ impl Writer {
             let stop = Stop::error(FAILED, "some values are larger than the cluster accepts");
             return Err(stop.with_hint(self.size_hint()));
         }
+        if self.without_lease > 0 {
+            return Err(Stop::error(
+                UNMET,
+                "some keys were not restored, because their lease has ended",
+            ));
+        }
         Ok(())
     }
 
@@ -182,22 +228,27 @@ impl Writer {
         let mut failures = 0;
         while !batch.is_empty() {
             // An interrupt drops this future, so the keys count as open before they are sent.
-            let was_open = self.open > 0;
-            self.open = batch.len() as u64;
+            let was_open = !self.open.is_empty();
+            self.open.clone_from(&batch);
             let outcome = self.client.txn(transaction(&batch)).await;
-            if !outcome.as_ref().is_err_and(|error| was_open || is_open(error)) {
-                self.open = 0;
+            let is_refused = match &outcome {
+                Ok(response) => !response.succeeded,
+                Err(error) => !is_open(error),
+            };
+            if is_refused && !was_open {
+                self.open.clear();
             }
 
             failures = if outcome.is_err() { failures + 1 } else { 0 };
             batch = match outcome {
                 Ok(response) if response.succeeded => {
-                    self.done += batch.len() as u64;
-                    self.revision = response.header.unwrap_or_default().revision;
+                    self.count_written(response.header.unwrap_or_default().revision);
                     break;
                 }
-                Ok(_) => self.after_failed_comparison(batch, was_open).await?,
+                Ok(_) => self.after_failed_comparison(batch).await?,
                 Err(error) if error.is_too_large() => {
+                    // An earlier attempt had the same size.
+                    self.open.clear();
                     self.size_limit = error.reason();
                     return Ok(Commit::TooLarge(batch));
                 }
@@ -210,25 +261,26 @@ impl Writer {
         Ok(Commit::Done)
     }
 
-    /// Returns the steps that can still be written. `was_open` tells that an earlier attempt has ended
-    /// without a response, so the comparison may have failed on our own writes.
-    async fn after_failed_comparison(
-        &mut self,
-        batch: Vec<Step>,
-        was_open: bool,
-    ) -> Result<Vec<Step>, Stop> {
+    /// Returns the steps that can still be written.
+    async fn after_failed_comparison(&mut self, batch: Vec<Step>) -> Result<Vec<Step>, Stop> {
+        // If an earlier attempt has ended without a response, the comparison may have failed on
+        // our own writes.
+        let was_open = !self.open.is_empty();
+        if was_open && self.settle().await {
+            return Ok(Vec::new());
+        }
+
         let count = batch.len();
-        let changed_before = self.changed;
-        self.open = if was_open { count as u64 } else { 0 };
+        let (changed_before, found_before) = (self.changed, self.found_done);
         let left = self.unchanged(batch).await;
 
         let changed = self.changed - changed_before;
         if was_open {
-            self.unsure += changed;
+            self.unsure += changed + self.found_done - found_before;
         }
         // Unless the read has failed, each key has been counted now.
         if left.is_ok() || changed > 0 {
-            self.open = 0;
+            self.open.clear();
         }
 
         // If no key differs now, then either a key was created and deleted again, or the member is faulty.
@@ -241,28 +293,35 @@ impl Writer {
         let Some(step) = self.unchanged(batch).await?.pop() else { return Ok(Commit::Done) };
         let key = step.key.clone();
 
-        self.open = 1;
+        self.open = vec![step.clone()];
         let header = match step.value.clone() {
             Some(value) => {
                 let request = PutRequest { value, lease: step.lease, ..op::put(&key, "") };
                 self.client.put(request).await.map(|response| response.header)
             }
-            None => {
-                self.client.delete_range(op::delete(&key)).await.map(|response| response.header)
-            }
+            None => match self.client.delete_range(op::delete(&key)).await {
+                // A delete of nothing makes no revision, so the header has that of another writer.
+                Ok(response) if response.deleted == 0 => {
+                    self.open.clear();
+                    self.found_done += 1;
+                    return Ok(Commit::Done);
+                }
+                outcome => outcome.map(|response| response.header),
+            },
         };
-        self.open = u64::from(header.as_ref().is_err_and(is_open));
+        if header.as_ref().is_err_and(|error| !is_open(error)) {
+            self.open.clear();
+        }
         if let Some(error) = header.as_ref().err().filter(|error| error.is_too_large()) {
             self.size_limit = error.reason();
             return Ok(Commit::TooLarge(vec![step]));
         }
-        self.revision = header.map_err(failed)?.unwrap_or_default().revision;
-        self.done += 1;
+        self.count_written(header.map_err(failed)?.unwrap_or_default().revision);
 
         // Somebody may have written the key between the check and the write.
         let revision = self.revision - 1;
         let before = self.client.range(RangeRequest { revision, keys_only: true, ..op::get(&key) });
-        if before.await.map_err(failed)?.kvs.first().map_or(0, |it| it.mod_revision) != step.seen {
+        if !step.has_seen(before.await.map_err(failed)?.kvs.first()) {
             let name = escape(&key);
             let stop = Stop::error(
                 FAILED,
@@ -316,11 +375,9 @@ impl Writer {
             } else {
                 None
             };
-            if now.as_ref().map_or(0, |now| now.mod_revision) == step.seen {
+            if step.has_seen(now.as_ref()) {
                 left.push(step);
-            } else if now.as_ref().map(|now| (&now.value, now.lease))
-                == step.value.as_ref().map(|value| (value, step.lease))
-            {
+            } else if step.is_done(now.as_ref()) {
                 self.found_done += 1;
             } else {
                 let how = now.map_or("deleted".to_owned(), |now| {
@@ -338,6 +395,9 @@ impl Writer {
 
     /// Returns the steps whose leases still exist, and reports the others.
     async fn with_leases(&mut self, batch: Vec<Step>) -> Result<Vec<Step>, Stop> {
+        // The comparisons have held, so no earlier attempt was executed.
+        self.open.clear();
+
         let (mut leases, mut left) = (Leases::new(&self.client), Vec::new());
         for step in batch {
             if leases.is_gone(step.lease).await? {
@@ -356,7 +416,7 @@ impl Writer {
 }
 
 fn keys_changed() -> Stop {
-    Stop::error(FAILED, "stopped, because keys have changed since the preview")
+    Stop::error(UNMET, "stopped, because keys have changed since the preview")
 }
 
 /// Whether the error leaves the request's outcome unknown.

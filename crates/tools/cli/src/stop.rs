@@ -112,6 +112,17 @@ impl Stop {
         hints.into_iter().fold(self, |stop, text| stop.with_hint(&text))
     }
 
+    /// Rewrites the line of each hint.
+    #[must_use]
+    pub fn map_hints(mut self, rewrite: impl Fn(&str) -> String) -> Self {
+        for line in &mut self.hints {
+            let rewritten = rewrite(line);
+            self.text = self.text.replacen(line.as_str(), &rewritten, 1);
+            *line = rewritten;
+        }
+        self
+    }
+
     /// Moves the hints in front of the other lines.
     #[must_use]
     pub fn with_hints_first(self) -> Self {

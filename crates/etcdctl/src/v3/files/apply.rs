@@ -1,35 +1,47 @@
 //! `apply`: makes the keys under a prefix equal to a file.
 
-use cli::{Call, Command, Flag, Kind, Stop, escape, hint, note};
-use keyfile::{KEYS_MAX, Location};
+use cli::{Call, Command, Flag, Kind, Stop, escape, note};
+use keyfile::KEYS_MAX;
 
 use super::compare::{Difference, Extras, Report};
-use super::preview::{HIDE_VALUES, Preview};
-use super::source::{STRIP_PREFIX, TRIM_NEWLINE, Wanted};
+use super::preview::Preview;
+use super::safeguards::{self, ALLOW_EMPTY, ALLOW_ROOT, ALLOW_UNRELATED};
+use super::source::{
+    INCLUDE_HIDDEN, LINK_ROOT, PRUNE_FROM, STRIP_PREFIX, TRIM_NEWLINE, USAGE, Wanted,
+};
 use super::{V2, count_keys, v2, v3};
-use crate::v3::session::{self, BAD_ARGUMENTS, FAILED, Session, UNMET};
+use crate::v3::consent::{self, DRY_RUN, HIDE_VALUES, SHOW_VALUES, YES};
+use crate::v3::rerun::{self, CLUSTER_ID, Printer};
+use crate::v3::session::{BAD_ARGUMENTS, FAILED, Session, UNMET};
 use crate::v3::writer::Step;
-use crate::v3::{rerun, show};
 
 const FLAGS: &[Flag] = &[
     Flag::new(&["prune"], Kind::Switch, "delete keys that the source does not have"),
+    PRUNE_FROM,
     Flag::new(
-        &["prune-from"],
-        Kind::Path,
-        "delete only those keys that this earlier version of the source had",
-    ),
-    Flag::new(&["allow-root"], Kind::Switch, "allow --prune with the prefix / or an empty one"),
-    Flag::new(&["yes", "y"], Kind::Switch, "write without asking"),
-    Flag::new(
-        &["allow-empty"],
+        &["if-unchanged"],
         Kind::Switch,
-        "accept a source without keys, and prune despite an empty subdirectory",
+        "with --prune-from: write only keys that are still as that version has them",
     ),
+    Flag::new(
+        &["skip-changed"],
+        Kind::Switch,
+        "with --if-unchanged: skip the other keys, instead of stopping",
+    ),
+    ALLOW_ROOT,
+    ALLOW_EMPTY,
+    ALLOW_UNRELATED,
+    YES,
+    DRY_RUN,
     Flag::number(
         &["looked-at"],
         "revision of an earlier preview; stops at keys that have changed since",
     ),
+    CLUSTER_ID,
+    SHOW_VALUES,
     HIDE_VALUES,
+    INCLUDE_HIDDEN,
+    LINK_ROOT,
     STRIP_PREFIX,
     TRIM_NEWLINE,
     V2,
@@ -37,7 +49,7 @@ const FLAGS: &[Flag] = &[
 
 pub(crate) const COMMAND: Command = Command::new(
     "apply",
-    "<prefix> <file | directory | ->",
+    USAGE,
     "write the keys of a file under a prefix",
     FLAGS,
     run,
@@ -47,26 +59,18 @@ pub(crate) const COMMAND: Command = Command::new(
     "Reads YAML, JSON, a directory with one file per key, or the output of `get -w json` or\n\
      `consul kv export`. Shows the differences, and writes only with --yes or after asking on a\n\
      terminal. It writes in one revision if the changes fit into a transaction; otherwise it says\n\
-     so first, and can be rerun. Keys with a lease or TTL are left alone. Exits with 75 if others\n\
-     have changed the keys since the preview.",
+     so first, and can be rerun. Keys with a lease or TTL are never written. Exits with 75 if the\n\
+     source has another value for one, or if others have changed the keys since the preview.",
 );
 
 /// The number of keys that an error names.
 const SHOWN_KEYS_MAX: usize = 5;
 
 fn run(call: &Call) -> Result<(), Stop> {
-    if call.flags.is_given("looked-at")
-        && (call.flags.is("v2") || call.flags.number("looked-at") < 1)
-    {
-        return Err(Stop::error(BAD_ARGUMENTS, "--looked-at takes a revision of v3, at least 1"));
-    }
+    check_flags(call)?;
     let wanted = Wanted::read(call)?;
-    check_for_accidents(call, &wanted)?;
-    let earlier = call
-        .flags
-        .text("prune-from")
-        .map(|path| Wanted::read_from(call, path.into()))
-        .transpose()?;
+    safeguards::check_source(call, &wanted)?;
+    let earlier = Wanted::read_earlier(call)?;
     let extras = match &earlier {
         Some(earlier) => Extras::ReportedIfIn(earlier),
         None if call.flags.is("prune") => Extras::Reported,
@@ -74,112 +78,142 @@ fn run(call: &Call) -> Result<(), Stop> {
     };
 
     super::run(call, async |session: Session| {
-        let job = Job { call, session: &session, wanted: &wanted, extras };
-        let plan = Plan { preview: Preview::new(&session)?, puts: Vec::new(), deletes: Vec::new() };
-        if call.flags.is("v2") { v2::apply(&job, plan).await } else { v3::apply(&job, plan).await }
+        let is_v2 = call.flags.is("v2");
+        let printer = if is_v2 {
+            Printer::for_v2(&session)
+        } else {
+            Printer::for_v3(&session, &wanted.prefix).await?
+        };
+        let job = Job { call, session: &session, printer, wanted: &wanted, extras };
+        let plan = Plan::new(&session, earlier.as_ref().filter(|_| call.flags.is("if-unchanged")))?;
+        if is_v2 { v2::apply(&job, plan).await } else { v3::apply(&job, plan).await }
     })
 }
 
-/// Rejects what an unset variable or a failed checkout leaves behind.
-fn check_for_accidents(call: &Call, wanted: &Wanted) -> Result<(), Stop> {
-    let prunes = call.flags.is("prune") || call.flags.is_given("prune-from");
-    if call.flags.is("prune") && call.flags.is_given("prune-from") {
-        return Err(Stop::error(BAD_ARGUMENTS, "--prune cannot be combined with --prune-from"));
-    }
-
-    let is_root = matches!(&wanted.prefix[..], b"" | b"/");
-    if is_root && call.flags.is("prune") && !call.flags.is("allow-root") {
-        let stop =
-            Stop::error(BAD_ARGUMENTS, "with this prefix, --prune would delete all other keys");
-        return Err(stop.with_hint("check the prefix for an unset variable, or add --allow-root"));
-    }
-
-    if call.flags.is("allow-empty") {
+fn check_flags(call: &Call) -> Result<(), Stop> {
+    let flags = &call.flags;
+    let text = if flags.is_given("looked-at") && (flags.is("v2") || flags.number("looked-at") < 1) {
+        "--looked-at takes a revision of v3, at least 1"
+    } else if flags.is_given("cluster-id") && flags.is("v2") {
+        "--cluster-id works only with v3"
+    } else if flags.is("if-unchanged") && !flags.is_given("prune-from") {
+        "--if-unchanged needs --prune-from"
+    } else if flags.is("skip-changed") && !flags.is("if-unchanged") {
+        "--skip-changed needs --if-unchanged"
+    } else {
         return Ok(());
-    }
-
-    let remedy = "if that is intended, add --allow-empty";
-    if wanted.entries.is_empty() {
-        return Err(wanted.invalid(&Location::Whole, "the source has no keys").with_hint(remedy));
-    }
-    if prunes && let Some(directory) = &wanted.empty_directory {
-        let text = "the directory is empty, like a submodule or volume that is missing";
-        return Err(wanted.invalid(&Location::File(directory.clone()), text).with_hint(remedy));
-    }
-    Ok(())
+    };
+    Err(Stop::error(BAD_ARGUMENTS, text))
 }
 
 /// One run of the command.
 pub(super) struct Job<'a> {
-    /// The command line as it was typed. Unlike the session's, it has no flags from variables.
     pub(super) call: &'a Call,
     pub(super) session: &'a Session,
+    pub(super) printer: Printer,
     pub(super) wanted: &'a Wanted,
     pub(super) extras: Extras<'a>,
 }
 
 impl Job<'_> {
-    /// Whether the user wants no values in the output, which suggested commands must respect too.
-    pub(super) fn hides_values(&self) -> bool {
-        self.call.flags.is("hide-values") || self.session.format.kind == show::Kind::Json
-    }
-
     /// Ends the preview, and returns whether there is something to write that the user agrees to.
     pub(super) async fn confirm(
         &self,
-        plan: &mut Plan,
+        plan: &mut Plan<'_>,
         revision: Option<i64>,
         ignored: usize,
     ) -> Result<bool, Stop> {
         plan.preview.finish(revision)?;
+        safeguards::check_plan(self.call, self.wanted, &plan.puts, &plan.deletes)?;
         if ignored > 0 && matches!(self.extras, Extras::Ignored) {
             note(&format!(
                 "kept {} that the source lacks; --prune deletes them",
                 count_keys(ignored)
             ));
         }
+
+        // Half of a file is worse than none, so a conflict stops the other writes too.
+        if let Some(conflict) = self.conflict(plan) {
+            return if self.call.flags.is("dry-run") { Ok(false) } else { Err(conflict) };
+        }
         if plan.puts.is_empty() && plan.deletes.is_empty() {
             note("nothing to write");
             return Ok(false);
         }
-
-        if self.ask("Write these changes?").await? {
-            return Ok(true);
-        }
-        note("nothing was written");
-        hint(&format!("to write this: {}", self.confirmed_line(revision)));
-        Ok(false)
+        consent::to_write(self.call, &self.how_to_write(revision)).await
     }
 
-    pub(super) async fn ask(&self, question: &str) -> Result<bool, Stop> {
-        if self.call.flags.is("yes") {
-            return Ok(true);
+    fn conflict(&self, plan: &Plan<'_>) -> Option<Stop> {
+        let stop = |count, cause: &str, remedy| {
+            let text = format!("nothing was written, because {cause} {}", count_keys(count));
+            Some(Stop::error(UNMET, text).with_hint(remedy))
+        };
+
+        if plan.leased > 0 {
+            let remedy = "remove such a key from the source, delete it, or wait until it expires";
+            stop(plan.leased, "a lease or TTL holds another value in", remedy)
+        } else if !plan.changed.is_empty() && !self.call.flags.is("skip-changed") {
+            stop(plan.changed.len(), "others have changed", "--skip-changed writes the other keys")
+        } else {
+            None
         }
-        session::until_interrupted(session::confirm(question)).await
     }
 
-    fn confirmed_line(&self, revision: Option<i64>) -> String {
-        let switches = ["v2", "prune", "allow-empty", "allow-root", "trim-newline"];
-        let hide = if self.hides_values() { " --hide-values" } else { "" };
+    fn how_to_write(&self, revision: Option<i64>) -> String {
         let looked_at = revision.map(|revision| format!(" --looked-at {revision}"));
-        let flags = format!(
-            "{}{hide}{}{} --yes",
-            rerun::switches(self.call, &switches),
-            rerun::texts(self.call, &["strip-prefix", "prune-from"]),
-            looked_at.unwrap_or_default()
-        );
-        rerun::line(self.call, "apply", &[self.call.bytes(0), self.call.bytes(1)], &flags)
+        let added = format!("{} --yes", looked_at.unwrap_or_default());
+
+        // The variable in front of the command selects the API.
+        let flags = rerun::flags(self.call, &["v2"]);
+        let sources: Option<Vec<_>> =
+            self.call.arguments[1..].iter().map(|it| rerun::path(it)).collect();
+        let Some((flags, sources)) = flags.zip(sources) else {
+            return format!("to write this, run the command again with{added}");
+        };
+
+        let sources = sources.iter().map(Vec::as_slice);
+        let arguments: Vec<_> = [self.call.bytes(0)].into_iter().chain(sources).collect();
+        format!("to write this: {}", self.printer.line("apply", &arguments, &(flags + &added)))
     }
 }
 
 /// The writes that remove the differences, which are printed as they are added.
-pub(super) struct Plan {
+pub(super) struct Plan<'a> {
     preview: Preview,
     pub(super) puts: Vec<Step>,
     pub(super) deletes: Vec<Step>,
+    /// The number of keys that have another value and a lease.
+    leased: usize,
+    /// The state in which a key must be to be written.
+    expected: Option<&'a Wanted>,
+    /// The keys that are in another state.
+    pub(super) changed: Vec<Vec<u8>>,
 }
 
-impl Plan {
+impl<'a> Plan<'a> {
+    fn new(session: &Session, expected: Option<&'a Wanted>) -> Result<Self, Stop> {
+        let preview = Preview::new(session)?;
+        Ok(Self {
+            preview,
+            puts: Vec::new(),
+            deletes: Vec::new(),
+            leased: 0,
+            expected,
+            changed: Vec::new(),
+        })
+    }
+
+    fn is_unexpected(&self, difference: Difference<'_>) -> bool {
+        let stored = match difference {
+            Difference::Missing(_) => None,
+            Difference::Changed(stored, _)
+            | Difference::Extra(stored)
+            | Difference::Leased(stored) => Some(&stored.value),
+        };
+        self.expected
+            .is_some_and(|expected| expected.find(difference.key()).map(|it| &it.value) != stored)
+    }
+
     /// Removes and returns the largest put. If it is written first and is too large for the cluster,
     /// the file is rejected before anything has changed.
     pub(super) fn take_largest_put(&mut self) -> Option<Step> {
@@ -189,8 +223,14 @@ impl Plan {
     }
 }
 
-impl Report for Plan {
+impl Report for Plan<'_> {
     fn add(&mut self, difference: Difference<'_>) -> Result<(), Stop> {
+        if self.is_unexpected(difference) {
+            self.changed.push(difference.key().to_vec());
+            self.preview.skip(difference.key(), "others have changed it");
+            return Ok(());
+        }
+
         match difference.step() {
             Some(put) if put.value.is_some() => self.puts.push(put),
             Some(_) if self.deletes.len() == KEYS_MAX => {
@@ -198,7 +238,7 @@ impl Report for Plan {
                 return Err(stop.with_hint("check the prefix, or delete them with `del --prefix`"));
             }
             Some(delete) => self.deletes.push(delete),
-            None => {}
+            None => self.leased += 1,
         }
         self.preview.add(difference)
     }
@@ -243,7 +283,7 @@ impl Report for Leftovers {
     fn add(&mut self, difference: Difference<'_>) -> Result<(), Stop> {
         let key = difference.key();
         let is_expected = self.expected.binary_search_by(|known| known[..].cmp(key)).is_ok();
-        if is_expected || matches!(difference, Difference::Leased(_)) {
+        if is_expected {
             return Ok(());
         }
 

@@ -3,18 +3,13 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use cli::{Flag, Kind, Stop, escape, print};
-use gojson::{Object, replace_broken};
+use cli::{Stop, escape, print};
+use gojson::Object;
 use similar::{ChangeTag, TextDiff};
 
 use super::compare::{Difference, Report};
 use crate::v3::session::{BAD_FEATURE, Session};
-use crate::v3::show;
-
-pub(super) const HIDE_VALUES: Flag =
-    Flag::new(&["hide-values"], Kind::Switch, "print only the names of keys, as for a CI log");
+use crate::v3::{consent, show};
 
 /// Unchanged lines that are shown before and after a change.
 const CONTEXT_LINES: usize = 2;
@@ -48,8 +43,8 @@ impl Preview {
     pub(super) fn new(session: &Session) -> Result<Self, Stop> {
         let style = match session.format.kind {
             show::Kind::Json => Style::Json,
-            show::Kind::Simple if session.call.flags.is("hide-values") => Style::Names,
-            show::Kind::Simple => Style::Lines,
+            show::Kind::Simple if consent::shows_values(&session.call) => Style::Lines,
+            show::Kind::Simple => Style::Names,
             _ => {
                 let name = session.call.name();
                 let text = format!("{name} supports only the output formats simple and json");
@@ -82,14 +77,25 @@ impl Preview {
         self.flush()
     }
 
+    /// Adds a key that is not written.
+    pub(super) fn skip(&mut self, key: &[u8], reason: &str) {
+        self.add_name("skip", key, &format!("  {reason}"));
+        self.counts.skipped += 1;
+    }
+
+    fn add_name(&mut self, action: &str, key: &[u8], remark: &str) {
+        if self.style == Style::Json {
+            self.add_json(action, key);
+        } else {
+            let _ = writeln!(self.buffer, "{action:6}  {}{remark}", escape(key));
+        }
+    }
+
     fn add_json(&mut self, action: &str, key: &[u8]) {
         let mut json = String::new();
         let mut object = Object::open(&mut json);
         object.string("action", action);
-        object.string("key", &replace_broken(key));
-        if str::from_utf8(key).is_err() {
-            object.string("key_base64", &BASE64.encode(key));
-        }
+        show::text_or_base64(&mut object, "key", key);
         object.finish();
 
         if !self.is_empty() {
@@ -107,25 +113,21 @@ impl Report for Preview {
                 ("change", Some(&stored.value[..]), Some(&entry.value[..]))
             }
             Difference::Extra(stored) => ("delete", Some(&stored.value[..]), None),
-            Difference::Leased(_) => ("skip", None, None),
+            Difference::Leased(stored) => {
+                self.skip(&stored.key, "differs, but has a lease or TTL");
+                return Ok(());
+            }
         };
 
-        if self.style == Style::Json {
-            self.add_json(action, difference.key());
-        } else {
-            let is_leased = matches!(difference, Difference::Leased(_));
-            let reason = if is_leased { "  differs, but has a lease or TTL" } else { "" };
-            let _ = writeln!(self.buffer, "{action:6}  {}{reason}", escape(difference.key()));
-        }
+        self.add_name(action, difference.key(), "");
         if self.style == Style::Lines {
             push_diff(&mut self.buffer, old.unwrap_or_default(), new.unwrap_or_default());
         }
 
-        match difference {
-            Difference::Missing(_) => self.counts.created += 1,
-            Difference::Changed(..) => self.counts.changed += 1,
-            Difference::Extra(_) => self.counts.deleted += 1,
-            Difference::Leased(_) => self.counts.skipped += 1,
+        match (old, new) {
+            (None, _) => self.counts.created += 1,
+            (_, None) => self.counts.deleted += 1,
+            _ => self.counts.changed += 1,
         }
         if self.buffer.len() >= BUFFER_BYTES { self.flush() } else { Ok(()) }
     }

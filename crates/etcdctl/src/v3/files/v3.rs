@@ -1,18 +1,16 @@
 //! Compares and writes v3 keys, with the transactions of `revert`.
 
-use cli::{Stop, escape, hint, note};
+use cli::{Stop, note};
 
 use super::apply::{Job, Leftovers, Plan, with_rerun_hint};
 use super::compare::{Comparison, Extras, Report};
 use super::source::Wanted;
 use super::store::Listing;
 use crate::v3::past::{self, Source};
-use crate::v3::rerun;
-use crate::v3::session::{self, Session, UNMET};
+use crate::v3::session::{self, Session};
 use crate::v3::writer::{Commit, Purpose, Step, Writer};
+use crate::v3::{consent, rerun};
 
-/// An undo command names up to this many keys. For more, it reverts the whole prefix.
-const UNDO_KEYS_MAX: usize = 16;
 /// A larger plan is not even tried as one transaction. etcd advises against requests above 10 MiB.
 const TRANSACTION_MAX_BYTES: usize = 64 << 20;
 const TRANSACTION_STEPS_MAX: usize = 100_000;
@@ -44,7 +42,7 @@ pub(super) async fn compare(
     Ok(Compared { revision: listing.revision, ignored })
 }
 
-pub(super) async fn apply(job: &Job<'_>, mut plan: Plan) -> Result<(), Stop> {
+pub(super) async fn apply(job: &Job<'_>, mut plan: Plan<'_>) -> Result<(), Stop> {
     let looked_at = job.call.flags.number("looked-at");
     let compared = compare(job.session, job.wanted, looked_at, job.extras, &mut plan);
     let Compared { revision, ignored } = session::until_interrupted(compared)
@@ -52,31 +50,32 @@ pub(super) async fn apply(job: &Job<'_>, mut plan: Plan) -> Result<(), Stop> {
         .map_err(|stop| if past::is_compacted(&stop) { with_rerun_hint(stop) } else { stop })?;
 
     let is_planned = !plan.puts.is_empty() || !plan.deletes.is_empty();
-    if !job.confirm(&mut plan, Some(revision), ignored).await? {
+    let is_confirmed = job.confirm(&mut plan, Some(revision), ignored).await?;
+    let skipped = std::mem::take(&mut plan.changed);
+    if !is_confirmed {
         // An earlier preview without differences says nothing about the present.
-        let is_stale = !is_planned && looked_at > 0;
-        return if is_stale { verify(job, 0).await } else { Ok(()) };
+        let is_stale = !is_planned && looked_at > 0 && !job.call.flags.is("dry-run");
+        return if is_stale { verify(job, 0, &skipped).await } else { Ok(()) };
     }
 
-    let undo = undo_line(job, &plan, revision);
-    let mut writer = Writer::new(&job.session.client, Purpose::Apply);
-    let outcome = session::until_interrupted(write(job, &mut writer, plan, &undo)).await;
-    note(&writer.summary());
-    if writer.has_written() {
-        hint(&format!("to undo: {undo}"));
-    }
+    let mut writer = Writer::new(&job.session.client, Purpose::Apply, revision);
+    let outcome = session::until_interrupted(write(job, &mut writer, plan)).await;
+
+    let hide = rerun::switches(job.call, &["hide-values"]);
+    let undo_line = |undo: &str| {
+        job.printer.line("revert", &[&job.wanted.prefix], &format!(" --prefix{hide}{undo}"))
+    };
+    writer.report(undo_line).await;
 
     match outcome {
-        Ok(()) if writer.has_written() => verify(job, writer.revision()).await,
-        Ok(()) => Ok(()),
-        Err(stop) if writer.has_met_changes() => Err(with_rerun_hint(stop.with_code(UNMET))),
-        Err(stop) if writer.has_written() => Err(with_rerun_hint(stop)),
+        Ok(()) => verify(job, writer.revision(), &skipped).await,
+        Err(stop) if writer.has_written() || writer.has_met_changes() => Err(with_rerun_hint(stop)),
         Err(stop) => Err(stop),
     }
 }
 
 /// Writes a plan in one transaction, or else in batches if the user agrees.
-async fn write(job: &Job<'_>, writer: &mut Writer, mut plan: Plan, undo: &str) -> Result<(), Stop> {
+async fn write(job: &Job<'_>, writer: &mut Writer, mut plan: Plan<'_>) -> Result<(), Stop> {
     let total = plan.puts.len() + plan.deletes.len();
     let steps = || plan.puts.iter().chain(&plan.deletes);
 
@@ -88,15 +87,13 @@ async fn write(job: &Job<'_>, writer: &mut Writer, mut plan: Plan, undo: &str) -
     }
 
     if total > 1 {
+        // A process that is killed cannot print its undo, so the revision is named first.
         note(&format!(
             "these {total} changes do not fit into one transaction, so readers will see them in \
-             several steps; if interrupted, run the command again"
+             several steps after revision {}; if interrupted, run the command again",
+            writer.revision()
         ));
-        if !job.ask("Write them in several transactions?").await? {
-            return Ok(());
-        }
-        // A process that is killed cannot say this afterwards.
-        hint(&format!("to go back at any point: {undo}"));
+        consent::ask(job.call, "Write them in several transactions?").await?;
     }
 
     if let Some(largest) = plan.take_largest_put() {
@@ -114,9 +111,9 @@ async fn write(job: &Job<'_>, writer: &mut Writer, mut plan: Plan, undo: &str) -
 }
 
 /// Checks that the store was equal to the source at a revision; 0 means the current one.
-async fn verify(job: &Job<'_>, revision: i64) -> Result<(), Stop> {
+async fn verify(job: &Job<'_>, revision: i64, skipped: &[Vec<u8>]) -> Result<(), Stop> {
     let check = async |revision| {
-        let mut leftovers = Leftovers::default();
+        let mut leftovers = Leftovers::expecting(skipped.to_vec());
         compare(job.session, job.wanted, revision, job.extras, &mut leftovers).await?;
         leftovers.into_result()
     };
@@ -128,19 +125,4 @@ async fn verify(job: &Job<'_>, revision: i64) -> Result<(), Stop> {
         }
     });
     checked.await.map_err(with_rerun_hint)
-}
-
-fn undo_line(job: &Job<'_>, plan: &Plan, revision: i64) -> String {
-    // As JSON, the preview of `revert` has no values.
-    let format = if job.hides_values() { " -w json" } else { "" };
-    let flags = format!(" --to-revision {revision}{format}");
-    let keys: Vec<&[u8]> =
-        plan.puts.iter().chain(&plan.deletes).map(|step| &step.key[..]).collect();
-
-    // Not every shell can spell a binary key, and none can pass a zero byte.
-    let is_printable = |key: &&[u8]| escape(key).as_bytes() == *key;
-    if keys.len() > UNDO_KEYS_MAX || !keys.iter().all(is_printable) {
-        return rerun::line(job.call, "revert --prefix", &[&job.wanted.prefix], &flags);
-    }
-    rerun::line(job.call, "revert", &keys, &flags)
 }

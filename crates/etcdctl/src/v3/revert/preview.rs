@@ -1,36 +1,38 @@
 //! Prints a plan while it is made.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use cli::{Stop, escape, hint, print};
-use gojson::{Object, replace_broken};
+use gojson::Object;
 
-use super::Revisions;
+use super::States;
 use super::plan::Skip;
-use crate::v3::session::BAD_FEATURE;
-use crate::v3::show::{Format, Kind};
+use crate::v3::consent;
+use crate::v3::session::{BAD_FEATURE, Session};
+use crate::v3::show::{self, Kind};
 use crate::v3::stored::{difference, glimpse};
 use crate::v3::writer::Step;
 
-/// The last two are skips: one for keys whose lease is gone, one for keys with a live lease.
-const ACTIONS: [&str; 5] = ["create", "change", "delete", "skip", "skip"];
+/// The skips are for keys whose lease is gone, keys with a live lease, and keys that others have changed.
+const ACTIONS: [&str; 6] = ["create", "change", "delete", "skip", "skip", "skip"];
 const JSON_START: &str = r#"{"keys":["#;
 
 pub(super) struct Preview {
     is_json: bool,
+    shows_values: bool,
     /// The number of keys for each of [`ACTIONS`].
-    counts: [u64; 5],
+    counts: [u64; 6],
 }
 
 impl Preview {
-    pub(super) fn new(format: Format) -> Result<Self, Stop> {
+    pub(super) fn new(session: &Session) -> Result<Self, Stop> {
+        let format = session.format;
         if !matches!(format.kind, Kind::Simple | Kind::Json) {
             return Err(Stop::error(
                 BAD_FEATURE,
                 "revert supports only the output formats simple and json",
             ));
         }
-        Ok(Self { is_json: format.kind == Kind::Json, counts: [0; 5] })
+        let shows_values = consent::shows_values(&session.call);
+        Ok(Self { is_json: format.kind == Kind::Json, shows_values, counts: [0; 6] })
     }
 
     /// Prints a step, given its key's current value.
@@ -46,6 +48,9 @@ impl Preview {
             _ if matches!(skip, Some(Skip::LeaseGone)) => {
                 (3, format!("its lease {lease:x} is gone"))
             }
+            _ if matches!(skip, Some(Skip::Changed)) => {
+                (5, "others have changed it since".to_owned())
+            }
             _ if skip.is_some() => (4, format!("belongs to lease {lease:x}")),
             (None, value) => (0, show(value.unwrap_or_default())),
             (Some(current), Some(value)) if current == value => {
@@ -54,18 +59,21 @@ impl Preview {
             (Some(current), Some(value)) => (1, difference(current, value)),
             (Some(current), None) => (2, show(current)),
         };
-        let is_first = self.counts == [0; 5];
+        let is_first = self.counts == [0; 6];
         self.counts[action] += 1;
         if !self.is_json {
-            return print(&format!("{:6}  {}  {detail}\n", ACTIONS[action], escape(&step.key)));
+            let has_no_values = skip.is_some() || current == step.value.as_deref();
+            let detail = if self.shows_values || has_no_values {
+                format!("  {detail}")
+            } else {
+                String::new()
+            };
+            return print(&format!("{:6}  {}{detail}\n", ACTIONS[action], escape(&step.key)));
         }
         let mut out = if is_first { JSON_START } else { "," }.to_owned();
         let mut object = Object::open(&mut out);
         object.string("action", ACTIONS[action]);
-        object.string("key", &replace_broken(&step.key));
-        if str::from_utf8(&step.key).is_err() {
-            object.string("key_base64", &BASE64.encode(&step.key));
-        }
+        show::text_or_base64(&mut object, "key", &step.key);
         if lease != 0 {
             object.signed("lease", lease);
         }
@@ -73,22 +81,26 @@ impl Preview {
         print(&cli::escape_json(out))
     }
 
-    pub(super) fn finish(self, Revisions { old, looked }: Revisions) -> Result<(), Stop> {
-        let [created, changed, deleted, gone, leased] = self.counts;
+    pub(super) fn finish(self, States { old, looked }: States) -> Result<(), Stop> {
+        let [created, changed, deleted, gone, leased, theirs] = self.counts;
         if leased > 0 {
             hint(
                 "keys with a lease, such as locks, are live state; --include-leased reverts them too",
             );
         }
         if self.is_json {
-            let start = if self.counts == [0; 5] { JSON_START } else { "" };
+            let start = if self.counts == [0; 6] { JSON_START } else { "" };
             return print(&format!("{start}],\"to_revision\":{old},\"looked_at\":{looked}}}\n"));
         }
-        let skipped =
-            [(gone, "gone"), (leased, "alive")].into_iter().filter(|(count, _)| *count > 0);
-        let skipped: String = skipped
-            .map(|(count, state)| format!("; {count} left out, whose lease is {state}"))
-            .collect();
+        let skipped: String = [
+            (gone, "whose lease is gone"),
+            (leased, "whose lease is alive"),
+            (theirs, "which others have changed"),
+        ]
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, reason)| format!("; {count} left out, {reason}"))
+        .collect();
         print(&format!(
             "back to revision {old}: {created} to create, {changed} to change, {deleted} to delete{skipped}\n"
         ))

@@ -126,9 +126,9 @@ impl<'a> Registration<'a> {
         if has_lease && status.success() && !matches!(result, Ok(Ok(()))) {
             say(
                 service,
-                &format!(
+                &crate::isolated::direct(&format!(
                     "finished; if it is reported as down, run `etcdctl service forget {service}`"
-                ),
+                )),
             );
         }
     }
@@ -212,10 +212,10 @@ fn report(service: &str, notice: Notice<'_>, is_in_service: &watch::Sender<bool>
         Notice::Failing(_, output) => leave(format!("the check fails: {output}")),
         Notice::Disabled(instance, reason) => {
             leave(format!("it is disabled: {reason}"));
-            cli::hint(&format!(
+            cli::hint(&crate::isolated::direct(&format!(
                 "`etcdctl service enable {service} {}` brings it back",
                 instance.id
-            ));
+            )));
         }
         Notice::Trouble(message, symptom) => trouble(service, message, symptom),
     }

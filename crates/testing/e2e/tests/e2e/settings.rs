@@ -2,7 +2,9 @@
 
 mod applying;
 mod earlier_states;
+mod generated;
 mod lost_responses;
+mod printed_commands;
 mod sources;
 mod v2_keys;
 

@@ -4,62 +4,80 @@ use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use cli::{Stop, quote};
 use keyfile::{Export, Format};
 use offline::Scratch;
 
 use super::{ancestors, find};
-use crate::v3::files::apply::{Job, Plan};
+use crate::v3::files::apply::Job;
 use crate::v3::files::store::Stored;
 use crate::v3::rerun;
 use crate::v3::session::FAILED;
+use crate::v3::writer::Step;
 
-/// Saves the nodes that a plan changes or deletes, and the names that it creates. Returns the command
-/// that restores the former and deletes the latter, and touches no other key.
-pub(super) fn save(job: &Job<'_>, plan: &Plan, before: &[Stored]) -> Result<String, Stop> {
-    let prefix = &job.wanted.prefix;
-    let mut previous = BTreeMap::new();
-    let mut created = Vec::new();
-    for step in plan.puts.iter().chain(&plan.deletes) {
-        if step.seen == 0 {
-            created.push((&step.key[..], &b""[..]));
-        }
-        // Directories that exist already must outlast the removal of the new keys in them.
-        for key in ancestors(prefix, &step.key).chain([step.key.clone()]) {
-            previous.extend(find(before, &key).map(|node| (&node.key[..], &node.value[..])));
-        }
-    }
-
-    let directory = std::env::temp_dir().join(format!("etch-undo-{:016x}", rand::random::<u64>()));
-    DirBuilder::new().mode(0o700).create(&directory).map_err(|error| Scratch::failure(&error))?;
-    let previous_path = directory.join("previous.yaml");
-    let created_path = directory.join("created.yaml");
-
-    let allow_empty = if previous.is_empty() { " --allow-empty" } else { "" };
-    write(&previous_path, prefix, previous)?;
-    write(&created_path, prefix, created)?;
-
-    let hide = if job.hides_values() { " --hide-values" } else { "" };
-    let created_path = quote(created_path.as_os_str().as_encoded_bytes());
-    let flags = format!(" --prune-from {created_path}{allow_empty}{hide}");
-    let arguments = [&prefix[..], previous_path.as_os_str().as_encoded_bytes()];
-    Ok(rerun::line(job.call, "apply --v2", &arguments, &flags))
+/// The files with the earlier and the written state of the keys that a command writes.
+pub(super) struct Undo<'a> {
+    job: &'a Job<'a>,
+    before: &'a [Stored],
+    previous_path: PathBuf,
+    written_path: PathBuf,
 }
 
-fn write<'a>(
-    path: &Path,
-    prefix: &[u8],
-    pairs: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
-) -> Result<(), Stop> {
+impl<'a> Undo<'a> {
+    pub(super) fn new(job: &'a Job<'a>, before: &'a [Stored]) -> Result<Self, Stop> {
+        let create = || -> io::Result<PathBuf> {
+            let name = format!("etch-undo-{:016x}", rand::random::<u64>());
+            let directory = std::path::absolute(std::env::temp_dir().join(name))?;
+            DirBuilder::new().mode(0o700).create(&directory)?;
+            Ok(directory)
+        };
+        let directory = create().map_err(|error| Scratch::failure(&error))?;
+
+        let [previous_path, written_path] =
+            ["previous.yaml", "written.yaml"].map(|it| directory.join(it));
+        Ok(Self { job, before, previous_path, written_path })
+    }
+
+    /// Replaces the files with those for these steps.
+    pub(super) fn save<'s>(&self, steps: impl Iterator<Item = &'s Step>) -> Result<(), Stop> {
+        let prefix = &self.job.wanted.prefix;
+        let (mut previous, mut written) = (BTreeMap::new(), BTreeMap::new());
+        for step in steps {
+            written.extend(step.value.clone().map(|value| (step.key.clone(), value)));
+
+            // Directories that exist already must outlast the removal of the new keys in them.
+            for key in ancestors(prefix, &step.key).chain([step.key.clone()]) {
+                previous.extend(find(self.before, &key).map(|node| (key, node.value.clone())));
+            }
+        }
+
+        write(&self.previous_path, prefix, &previous)?;
+        write(&self.written_path, prefix, &written)
+    }
+
+    /// Returns the command that restores the keys which are still as they were written.
+    pub(super) fn line(&self) -> String {
+        let written = quote(self.written_path.as_os_str().as_encoded_bytes());
+        let hide = rerun::switches(self.job.call, &["hide-values"]);
+        let flags =
+            format!(" --prune-from {written} --if-unchanged --allow-empty --allow-unrelated{hide}");
+        let arguments =
+            [&self.job.wanted.prefix, self.previous_path.as_os_str().as_encoded_bytes()];
+        self.job.printer.line("apply", &arguments, &flags)
+    }
+}
+
+fn write(path: &Path, prefix: &[u8], pairs: &BTreeMap<Bytes, Bytes>) -> Result<(), Stop> {
     let mut export = Export::new(Format::Yaml, prefix);
     for (key, value) in pairs {
         export.add(key, value).map_err(|problem| Stop::error(FAILED, problem))?;
     }
 
     let store = || -> io::Result<()> {
-        let mut file = File::create_new(path)?;
+        let mut file = File::create(path)?;
         file.write_all(export.finish().as_bytes())?;
         file.sync_data()
     };

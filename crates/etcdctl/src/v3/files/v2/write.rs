@@ -1,6 +1,7 @@
 //! Writes v2 keys. v2 has no transactions, so each key has a conditional request of its own.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +11,8 @@ use etch_client::v2::{Delete, Error, PrevExist, Put};
 use futures_util::{StreamExt as _, stream};
 
 use super::read::{Tree, failed, proxy_hint, stored};
-use super::{ancestors, find, is_directory, namesake, undo};
+use super::undo::Undo;
+use super::{ancestors, find, is_directory, namesake};
 use crate::v3::files::apply::{Job, Leftovers, Plan, with_rerun_hint};
 use crate::v3::files::count_keys;
 use crate::v3::files::store::Stored;
@@ -27,7 +29,7 @@ const NOT_EMPTY: u16 = 108;
 /// v2's error codes from here on are the cluster's failures, such as a change of leader.
 const FIRST_RAFT_CODE: u16 = 300;
 
-pub(in crate::v3::files) async fn apply(job: &Job<'_>, mut plan: Plan) -> Result<(), Stop> {
+pub(in crate::v3::files) async fn apply(job: &Job<'_>, mut plan: Plan<'_>) -> Result<(), Stop> {
     let tree = Tree::new(job.session)?;
     let compared = tree.compare(job.wanted, job.extras, &mut plan);
     let (before, ignored) = session::until_interrupted(compared).await?;
@@ -43,29 +45,39 @@ pub(in crate::v3::files) async fn apply(job: &Job<'_>, mut plan: Plan) -> Result
     if !job.confirm(&mut plan, None, ignored).await? {
         return Ok(());
     }
-    hint(&format!("to undo: {}", undo::save(job, &plan, &before)?));
+
+    // A process that is killed cannot do this afterwards.
+    let undo = Undo::new(job, &before)?;
+    undo.save(plan.puts.iter().chain(&plan.deletes))?;
+    hint(&format!("to undo: {}", undo.line()));
+    let skipped = std::mem::take(&mut plan.changed);
 
     let writer = Writer {
         tree: &tree,
         total: total as u64,
         done: Cell::new(0),
         open: Cell::new(0),
+        sent: RefCell::default(),
         kept: RefCell::default(),
         bar: RefCell::new(ProgressBar::new("applied")),
     };
     let outcome = session::until_interrupted(writer.write(job, plan, deletes_first)).await;
     writer.bar.borrow_mut().end();
     note(&writer.summary());
-    outcome.map_err(with_rerun_hint)?;
 
-    let mut leftovers = Leftovers::expecting(writer.kept.take());
+    // If others have made one of the planned changes, the undo must leave that key to them.
+    let sent = writer.sent.take();
+    let saved = if sent.len() < total { undo.save(sent.values()) } else { Ok(()) };
+    outcome.map_err(with_rerun_hint).and(saved)?;
+
+    let mut leftovers = Leftovers::expecting([writer.kept.take(), skipped].concat());
     session::until_interrupted(tree.compare(job.wanted, job.extras, &mut leftovers)).await?;
     leftovers.into_result().map_err(with_rerun_hint)
 }
 
 /// A key and a directory cannot have the same name. Returns whether the plan replaces one with the
 /// other, and fails if the one in the store would stay.
-fn check_namesakes(job: &Job<'_>, plan: &Plan, before: &[Stored]) -> Result<bool, Stop> {
+fn check_namesakes(job: &Job<'_>, plan: &Plan<'_>, before: &[Stored]) -> Result<bool, Stop> {
     let mut is_replacing = false;
     for put in &plan.puts {
         let other = namesake(&put.key);
@@ -84,7 +96,7 @@ fn check_namesakes(job: &Job<'_>, plan: &Plan, before: &[Stored]) -> Result<bool
 }
 
 /// A key in a directory with a TTL would expire with that directory.
-fn check_directories_stay(job: &Job<'_>, plan: &Plan, before: &[Stored]) -> Result<(), Stop> {
+fn check_directories_stay(job: &Job<'_>, plan: &Plan<'_>, before: &[Stored]) -> Result<(), Stop> {
     let expires = |directory: Bytes| find(before, &directory).is_some_and(|node| node.expires);
     match plan.puts.iter().find(|put| ancestors(&job.wanted.prefix, &put.key).any(expires)) {
         Some(put) => Err(job.wanted.invalid_key(&put.key, "is in a directory with a TTL")),
@@ -99,6 +111,8 @@ struct Writer<'a> {
     done: Cell<usize>,
     /// Number of keys whose write was sent, with an unknown outcome.
     open: Cell<usize>,
+    /// The steps that this command has written, or may have written.
+    sent: RefCell<BTreeMap<Bytes, Step>>,
     /// Directories that could not be deleted.
     kept: RefCell<Vec<Vec<u8>>>,
     bar: RefCell<ProgressBar>,
@@ -106,7 +120,12 @@ struct Writer<'a> {
 
 impl Writer<'_> {
     /// Deletes come last unless they make room for a put, so that a renamed key is never missing.
-    async fn write(&self, job: &Job<'_>, mut plan: Plan, deletes_first: bool) -> Result<(), Stop> {
+    async fn write(
+        &self,
+        job: &Job<'_>,
+        mut plan: Plan<'_>,
+        deletes_first: bool,
+    ) -> Result<(), Stop> {
         let deletes = std::mem::take(&mut plan.deletes);
         if deletes_first {
             self.delete_all(&deletes).await?;
@@ -114,9 +133,8 @@ impl Writer<'_> {
                 |directory: &&Vec<u8>| job.wanted.find(&namesake(directory)).is_some();
             if let Some(directory) = self.kept.borrow().iter().find(is_in_the_way) {
                 let text = format!("cannot replace {}, which is not empty", escape(directory));
-                return Err(
-                    Stop::error(FAILED, text).with_hint("`etcdctl rm --recursive` deletes it")
-                );
+                return Err(Stop::error(FAILED, text)
+                    .with_hint("`ETCDCTL_API=2 etcdctl rm --recursive DIRECTORY` deletes it"));
             }
         }
 
@@ -138,6 +156,7 @@ impl Writer<'_> {
         // A put creates the directories above its key, so only the empty ones need a request.
         for directory in &directories {
             if job.wanted.has_entries_under(&directory.key) {
+                self.sent.borrow_mut().insert(directory.key.clone(), directory.clone());
                 self.count_done();
             } else {
                 self.step(directory).await?;
@@ -175,16 +194,20 @@ impl Writer<'_> {
     async fn step(&self, step: &Step) -> Result<(), Stop> {
         // An interrupt drops this future, so the key counts as open before it is sent.
         self.open.update(|open| open + 1);
+        self.sent.borrow_mut().insert(step.key.clone(), step.clone());
         let mut may_have_written = false;
         let outcome = self.send_with_retries(step, &mut may_have_written).await;
 
         if outcome.is_ok() || !may_have_written {
             self.open.update(|open| open - 1);
         }
+        if !may_have_written {
+            self.sent.borrow_mut().remove(&step.key);
+        }
         outcome
     }
 
-    /// Sets `may_have_written` if an attempt ends without a result.
+    /// Sets `may_have_written` if an attempt succeeds, or ends without a result.
     async fn send_with_retries(
         &self,
         step: &Step,
@@ -194,7 +217,10 @@ impl Writer<'_> {
         loop {
             attempts += 1;
             let error = match self.tree.in_time(self.send(step)).await {
-                Ok(()) => break,
+                Ok(()) => {
+                    *may_have_written = true;
+                    break;
+                }
                 Err(error) if error.is_code(NOT_EMPTY) => {
                     self.bar.borrow_mut().end();
                     note(&format!("kept {}, which has hidden or new keys", escape(&step.key)));

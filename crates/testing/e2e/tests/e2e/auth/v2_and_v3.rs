@@ -306,5 +306,5 @@ fn enabling_v2_auth_warns_of_v3_and_of_guests() {
 /// Returns the commands that the hints quote, with time for a busy machine to hash a password.
 fn advised(stderr: &str) -> impl Iterator<Item = String> {
     let commands = stderr.split('`').skip(1).step_by(2);
-    commands.map(|it| it.replace("etcdctl", "etcdctl --timeout 30s --total-timeout 30s"))
+    commands.map(|it| it.replace("--isolated", "--isolated --timeout 30s --total-timeout 30s"))
 }

@@ -30,7 +30,9 @@ fn revert_previews_changes_reports_lost_leases_and_can_be_undone() {
     site.ok("etcdctl del /a/kept && etcdctl lease revoke $lost");
     let (damaged, lost) = (site.keys("/"), site.ok("printf %x 0x$lost"));
 
-    let preview = site.run("etcdctl revert --prefix /a/ --to-time $before --include-leased");
+    let preview = site.run(
+        "etcdctl revert --prefix /a/ --to-time $before --include-leased --dry-run --show-values",
+    );
     let expected = format!(
         "change  /a/changed  new -> old\ncreate  /a/it's gone  2\ncreate  /a/kept  3\nskip    /a/lock  its lease {lost} is gone\n\
          delete  /a/new  5\nback to revision 6: 2 to create, 1 to change, 1 to delete; 1 left out, whose lease is gone\n"
@@ -38,7 +40,7 @@ fn revert_previews_changes_reports_lost_leases_and_can_be_undone() {
     assert_eq!((&preview.stdout, preview.code), (&expected, 0), "{preview}");
     assert_eq!(site.json("etcdctl get /b")["header"]["revision"], 12, "a preview writes nothing");
     assert_eq!(
-        site.json("etcdctl revert /a/new --to-revision 6")["keys"],
+        site.json("etcdctl revert /a/new --to-revision 6 --dry-run")["keys"],
         json!([{"action": "delete", "key": "/a/new"}])
     );
 
@@ -79,7 +81,7 @@ fn revert_asks_for_confirmation_on_a_terminal() {
         keyboard.write_all(response.as_bytes()).expect("type");
         let mut command = site.cluster.etcdctl().command(&["revert", "/k", "--to-revision=2"]);
         command.stdin(terminal.slave.try_clone().expect("copy")).stderr(terminal.slave);
-        assert!(command.output().expect("run etcdctl").status.success());
+        assert_eq!(command.output().expect("run etcdctl").status.success(), expected == "/k old");
         assert_eq!(site.keys("/"), expected, "{response:?}");
     }
 }
@@ -107,7 +109,7 @@ fn revert_stops_at_concurrently_changed_keys_and_can_resume() {
         resumed.code == 0 && texts.iter().all(|text| resumed.stderr.contains(text)),
         "{resumed}"
     );
-    let left = site.json("etcdctl revert --prefix /many/ --to-time $before");
+    let left = site.json("etcdctl revert --prefix /many/ --to-time $before --dry-run");
     assert_eq!(
         left["keys"],
         json!([{"action": "change", "key": "/many/150"}, {"action": "create", "key": "/many/250"}])
@@ -158,12 +160,64 @@ fn leased_keys_are_reported_and_skipped() {
     site.ok(&format!(
         "{grid} $old /$old/$new 1; done; done; then=$(now); {grid} $new /$old/$new 2; done; done"
     ));
-    let stdout = site.ok("etcdctl revert --prefix / --to-time $then --yes");
+    let line = "etcdctl revert --prefix / --allow-root --to-time $then --yes";
+    let stdout = site.fails(line, &["2 of the skipped keys are or were permanent"]).stdout;
     assert_eq!(stdout.matches("belongs to lease").count(), 5, "{stdout}");
     assert_eq!(
         site.keys("/"),
         "/absent/leased 2 /leased/leased 2 /leased/plain 2 /plain/absent 1 /plain/leased 2 /plain/plain 1"
     );
+
+    // Locks that were taken, passed on or released are no failure.
+    site.ok("etcdctl revert /absent/leased /leased/leased /leased/absent --to-time $then --yes");
+}
+
+#[test]
+fn the_whole_store_is_reverted_only_with_a_flag() {
+    let mut site = Operator::start("revert-root", 1, &[]);
+    site.ok("etcdctl put /a 1 && etcdctl put /b 2");
+    for keys in [r#"--prefix "$UNSET""#, "--prefix /$UNSET", "--prefix /a ''"] {
+        site.fails(&format!("etcdctl revert {keys} --to-revision 2 --yes"), &["--allow-root"]);
+    }
+    site.fails("etcdctl revert '' --to-revision 2 --yes", &["takes keys"]);
+
+    let written = site.run("etcdctl revert --prefix '' --allow-root --to-revision 2 --yes");
+    assert_eq!(site.keys("/"), "/a 1");
+    site.ok(&format!("etcdctl put /theirs 3 && {} --yes", hinted(&written.stderr, "to undo")));
+    assert_eq!(site.keys("/"), "/a 1 /b 2 /theirs 3");
+}
+
+#[test]
+fn an_undo_tells_its_revisions_from_those_between_them() {
+    let mut site = Operator::start("revert-undo", 1, &[]);
+    site.ok("for key in a b c d e; do etcdctl put /k/$key old; done");
+    site.ok("for key in a b c d; do etcdctl del /k/$key; done; etcdctl put /k/e theirs");
+
+    for list in ["''", "1", "9,7", "7,7", "8-7", "7-", "x"] {
+        site.fails(&format!("etcdctl revert --prefix /k/ --undo {list} --yes"), &["ascending"]);
+    }
+    site.fails("etcdctl revert --prefix /k/ --undo 7,99 --yes", &["future revision"]);
+
+    site.ok("etcdctl revert --prefix /k/ --undo 7,9-10 --yes");
+    assert_eq!(site.keys("/"), "/k/a old /k/c old /k/d old /k/e theirs");
+}
+
+#[test]
+fn a_time_among_changes_without_timestamps_is_not_guessed() {
+    let mut site = Operator::start("revert-untimed", 1, &[]);
+    site.ok("etcdctl put /k/a 1");
+    site.restart(|spec| spec.set("record-authors", "false"));
+    site.ok("etcdctl put /k/a 2 && then=$(now) && etcdctl put /k/a 3");
+    site.restart(|spec| spec.unset("record-authors"));
+    site.ok("etcdctl put /k/a 4 && etcdctl snapshot save saved.db");
+
+    for line in [
+        "revert /k/a --yes --to-time",
+        "revert /k/a --yes --from saved.db --to-time",
+        "export /k/ --at",
+    ] {
+        site.fails(&format!("etcdctl {line} $then"), &["one of 2 to 4"]);
+    }
 }
 
 #[test]
@@ -179,7 +233,8 @@ fn several_prefixes_are_reverted_together() {
 fn a_value_at_the_size_limit_is_reverted_and_a_larger_one_is_skipped() {
     let mut site = Operator::start("revert-large", 1, &[("max-request-bytes", "2000")]);
     site.ok("size=1980; until printf %${size}s | etcdctl put /big; do size=$((size - 1)); done; etcdctl put /small 1");
-    let line = "etcdctl del --prefix / && etcdctl revert --prefix / --to-revision 3 --yes";
+    let line =
+        "etcdctl del --prefix / && etcdctl revert --prefix / --allow-root --to-revision 3 --yes";
     site.ok(line);
     assert_eq!(site.keys("/"), "/big /small 1");
     site.restart(|spec| spec.set("max-request-bytes", "1000"));

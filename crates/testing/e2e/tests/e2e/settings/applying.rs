@@ -1,8 +1,10 @@
 //! What `apply` writes, and when it stops.
 
+use std::fs::File;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
-use e2e::operator::hinted;
+use e2e::operator::{exported, hinted};
 use e2e::{Operator, TIMEOUT, eventually};
 
 use super::{exits, revision};
@@ -32,26 +34,29 @@ fn check_the_three_commands(mut site: Operator) {
     );
     site.ok("etcdctl put /staging/lock other --ttl 600");
 
-    let exported = site.ok("etcdctl export /app > app.yaml && cat app.yaml");
-    assert_eq!(exported, "'\\x2fodd\\xff': !!binary AP8=\ndb/host: db1\nnew: 1\nport: '010'\n");
+    let file = site.ok("etcdctl export /app > app.yaml && cat app.yaml");
+    assert_eq!(
+        file,
+        exported("'\\x2fodd\\xff': !!binary AP8=\ndb/host: db1\nnew: 1\nport: '010'\n")
+    );
     assert_eq!(site.ok("etcdctl diff /app/ app.yaml"), "");
     site.ok("etcdctl export /app/ -w json | etcdctl diff /app/ -");
 
-    let difference = site.run("etcdctl diff /staging app.yaml");
+    let difference = site.run("etcdctl diff /staging app.yaml --show-values");
     let expected = "create  /staging//odd\\xff\n  + (2 bytes of binary data)\n\
                     change  /staging/db/host\n  - db0\n  + db1\ncreate  /staging/new\n  + 1\n\
                     delete  /staging/old\n  - x\n2 to create, 1 to change, 1 to delete\n";
     assert_eq!((difference.code, difference.stdout.as_str()), (1, expected));
 
     let before = revision(&mut site);
-    let preview = site.run("etcdctl apply /staging app.yaml --prune --hide-values");
+    let preview = site.run("etcdctl apply /staging app.yaml --prune --dry-run");
     assert!(preview.code == 0 && !preview.to_string().contains("db1"), "{preview}");
     assert_eq!(revision(&mut site), before, "a preview writes nothing");
 
     let original = site.keys("/staging");
     let written = site.run(&hinted(&preview.stderr, "to write this"));
     assert_eq!((written.code, revision(&mut site)), (0, before + 1), "{written}");
-    assert_eq!(site.ok("etcdctl export /staging/"), exported);
+    assert_eq!(site.ok("etcdctl export /staging/"), file);
     site.ok("for key in /staging /staging-2/keep /staging/lock; do etcdctl get --fail $key || exit; done");
 
     site.ok("etcdctl apply /staging/ app.yaml --prune --yes");
@@ -94,10 +99,94 @@ fn nothing_is_deleted_by_accident() {
     assert_eq!(revision(&mut site), before);
 
     site.ok("etcdctl put /app/a mine --ttl 600");
-    site.ok("etcdctl apply /app/ a.yaml --prune --yes");
+    exits(&mut site, "etcdctl apply /app/ a.yaml --prune --yes", 75, &["nothing was written"]);
+    assert_eq!(site.keys("/app/"), "/app/a mine /app/b 2");
     exits(&mut site, "etcdctl diff /app/ a.yaml", 1, &["skip    /app/a"]);
     site.ok("etcdctl put /app/c 3 && etcdctl apply /app/ empty --prune --allow-empty --yes");
     assert_eq!(site.keys("/app/"), "/app/a mine");
+}
+
+#[test]
+fn only_a_dry_run_succeeds_without_writing() {
+    let mut site = Operator::start("settings-consent", 1, &[]);
+    site.ok("etcdctl put /app/a 1 && etcdctl put /app/a 2 && echo 'a: 1' > a.yaml");
+
+    let lines = ["etcdctl apply /app/ a.yaml", "etcdctl revert /app/a --to-revision 2"];
+    for line in lines {
+        exits(&mut site, line, 1, &["nothing was written", "--dry-run"]);
+        site.ok(&format!("{line} --dry-run && {line} --dry-run --yes"));
+    }
+    assert_eq!(revision(&mut site), 3);
+
+    site.ok("etcdctl put /app/a 1");
+    site.ok(&lines.join(" && "));
+}
+
+#[test]
+fn values_are_shown_only_on_a_terminal_or_on_request() {
+    let mut site = Operator::start("settings-values", 1, &[]);
+    site.ok("etcdctl put /app/a old-secret && etcdctl put /app/a secret && echo 'a: new-secret' > a.yaml");
+
+    for line in [
+        "diff /app/ a.yaml",
+        "apply /app/ a.yaml --dry-run",
+        "revert /app/a --to-revision 2 --dry-run",
+    ] {
+        for (flag, is_terminal, is_shown) in [
+            ("", false, false),
+            ("--show-values", false, true),
+            ("", true, true),
+            ("--hide-values", true, false),
+        ] {
+            let terminal = nix::pty::openpty(None, None).unwrap();
+            let arguments: Vec<_> = line.split(' ').chain(flag.split_terminator(' ')).collect();
+            let mut command = site.cluster.etcdctl().command(&arguments);
+            command.current_dir(site.cluster.directory().join("home"));
+            let screen = terminal.slave.try_clone().unwrap();
+            if is_terminal {
+                command.stdout(screen);
+            } else {
+                command.stderr(screen);
+            }
+            let mut output = command.output().unwrap();
+
+            // Other tests' processes may have inherited the terminal, so it has no end of file.
+            let mut screen = File::from(terminal.slave);
+            screen.write_all(b"\0").unwrap();
+            BufReader::new(File::from(terminal.master)).read_until(0, &mut output.stdout).unwrap();
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert!(text.contains("change  /app/a"), "{line} {flag}: {text}");
+            assert_eq!(text.contains("secret"), is_shown, "{line} {flag}: {text}");
+        }
+    }
+}
+
+#[test]
+fn a_binary_key_has_no_lossy_name_in_json() {
+    let mut site = Operator::start("settings-json", 1, &[]);
+    site.ok(r"etcdctl put /app/a 1 && etcdctl put $(printf '/app/\377') 1 && echo 'a: 1' > a.yaml");
+
+    for line in
+        ["diff /app/ a.yaml", "apply /app/ a.yaml --prune", "revert --prefix /app/ --to-revision 2"]
+    {
+        let output = site.run(&format!("etcdctl {line} -w json"));
+        let expected = r#"{"keys":[{"action":"delete","key_base64":"L2FwcC//"}]"#;
+        assert!(output.stdout.starts_with(expected), "{output}");
+    }
+}
+
+#[test]
+fn the_undo_of_many_keys_leaves_later_writes_alone() {
+    let mut site = Operator::start("settings-undo", 1, &[]);
+    let written = site.run("seq -f 'k%g: 1' 17 | etcdctl apply /app/ - --yes");
+    let undo = format!("{} --yes", hinted(&written.stderr, "to undo"));
+
+    site.ok("etcdctl put /app/theirs 1 && etcdctl put /app/k1 theirs");
+    exits(&mut site, &undo, 75, &["skip    /app/k1 ", "--skip-changed"]);
+    assert_eq!(revision(&mut site), 4);
+
+    site.ok(&format!("{undo} --skip-changed"));
+    assert_eq!(site.keys("/app/"), "/app/k1 theirs /app/theirs 1");
 }
 
 #[test]
@@ -184,13 +273,13 @@ fn the_limits_of_the_cluster_decide_what_is_one_revision() {
 }
 
 #[test]
-fn an_apply_that_is_killed_can_be_rerun_or_undone() {
+fn an_apply_that_is_killed_can_be_rerun_or_reverted() {
     let mut site = Operator::start("settings-kill", 1, &[("max-txn-ops", "2")]);
     site.ok("etcdctl put /app/old 1 && seq -f 'k%04g: 1' 2000 > app.yaml");
     let file = site.ok("echo -n $PWD/app.yaml");
     let client = site.cluster.connect(0);
 
-    let arguments = ["apply", "/app/", &file, "--prune", "--yes"];
+    let arguments = ["apply", "/app/", &file, "--prune", "--allow-unrelated", "--yes"];
     let mut command = site.cluster.etcdctl().command(&arguments);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     eventually("the first writes", TIMEOUT, || (client.get("/app/k0002") == "1").then_some(()));
@@ -203,8 +292,8 @@ fn an_apply_that_is_killed_can_be_rerun_or_undone() {
     site.ok(
         "etcdctl apply /app/ app.yaml --prune --yes > /dev/null && etcdctl diff /app/ app.yaml",
     );
-    let undo = hinted(&stderr, "to go back at any point");
-    site.ok(&format!("(unset ETCDCTL_ENDPOINTS; {undo} --yes)"));
+    assert!(stderr.contains("after revision 2;"), "{stderr}");
+    site.ok("etcdctl revert --prefix /app/ --to-revision 2 --yes > /dev/null");
     assert_eq!(site.keys("/app/"), "/app/old 1");
 }
 
@@ -216,9 +305,9 @@ fn rights_to_the_prefix_are_enough() {
     site.ok("etcdctl put /app/old 1 && etcdctl auth enable && export ETCDCTL_USER=ci:secret");
 
     site.ok("seq -f 'k%03g: 1' 300 > app.yaml");
-    let written = site.run("etcdctl apply /app app.yaml --prune --yes");
+    let written = site.run("etcdctl apply /app app.yaml --prune --allow-unrelated --yes");
     assert_eq!(written.code, 0, "{written}");
-    site.ok("etcdctl diff /app app.yaml && etcdctl export /app | cmp - app.yaml");
+    site.ok("etcdctl diff /app app.yaml && etcdctl export /app | grep -v '^#' | cmp - app.yaml");
     site.ok(&format!("{} --yes", hinted(&written.stderr, "to undo")));
     assert_eq!(site.keys("/app/"), "/app/old 1");
 

@@ -2,6 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
@@ -17,8 +18,8 @@ fn a_write_whose_response_is_lost_is_not_repeated() {
     let mut site = Operator::start("settings-lost", 1, &[]);
     let output = apply_with_lost_response(&mut site, |_| {});
 
-    assert!(output.stderr.contains("1 had that state already"), "{}", output.stderr);
-    assert!(output.stderr.contains("to undo"), "{}", output.stderr);
+    assert!(output.stderr.contains("applied 1 key\n"), "{}", output.stderr);
+    assert!(output.stderr.contains("--undo 3 "), "{}", output.stderr);
     assert_eq!(output.exit, Exit::Code(0), "{}", output.stderr);
     assert_eq!(site.json("etcdctl get /app/a")["kvs"][0]["version"], 2);
 }
@@ -30,12 +31,31 @@ fn a_write_that_is_overwritten_before_the_retry_is_not_denied() {
         site.ok("etcdctl put /app/a theirs");
     });
 
-    assert_eq!(output.exit, Exit::Code(75), "{}", output.stderr);
-    assert!(output.stderr.contains("1 of those may have been written"), "{}", output.stderr);
-    assert_eq!(site.keys("/app/"), "/app/a theirs");
+    assert_eq!(output.exit, Exit::Code(0), "{}", output.stderr);
+    assert!(output.stderr.contains("applied 1 key\n"), "{}", output.stderr);
 
-    site.ok(&format!("(unset ETCDCTL_ENDPOINTS; {} --yes)", hinted(&output.stderr, "to undo")));
-    assert_eq!(site.keys("/app/"), "/app/a old");
+    site.fails(&format!("{} --yes", hinted(&output.stderr, "to undo")), &["others have changed"]);
+    assert_eq!(site.keys("/app/"), "/app/a theirs");
+}
+
+#[test]
+fn the_undo_covers_a_delete_that_was_interrupted_before_its_response() {
+    let mut site = Operator::start("settings-interrupted", 1, &[]);
+    site.ok(&format!("etcdctl put /app/a 1 && etcdctl put /app/{VALUE} 1 && echo 'a: 1' > a.yaml"));
+    let (etcdctl, silenced) = relayed_etcdctl(&site);
+    let mut command = etcdctl.command(&["apply", "/app/", "a.yaml", "--prune", "--yes"]);
+    command.current_dir(site.cluster.directory().join("home"));
+    let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+
+    let connection = silenced.recv_timeout(TIMEOUT).unwrap();
+    let client = site.cluster.connect(0);
+    eventually("the delete", TIMEOUT, || (client.revision() == 4).then_some(()));
+    site.ok(&format!("etcdctl del /app/a && kill -INT {}", child.id()));
+    connection.shutdown(Shutdown::Both).unwrap();
+
+    let stderr = String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap();
+    site.ok(&format!("{} --yes", hinted(&stderr, "to undo")));
+    assert_eq!(site.keys("/app/"), format!("/app/{VALUE} 1"), "{stderr}");
 }
 
 #[test]
@@ -69,14 +89,18 @@ fn apply_with_lost_response(site: &mut Operator, meanwhile: impl Fn(&mut Operato
 
 /// Starts `apply` through a relay. Returns once the write is sent, with the connection that carried it.
 fn start_apply(site: &Operator, flags: &[&'static str]) -> (JoinHandle<Finished>, TcpStream) {
-    let listener = TcpListener::bind((site.cluster.addresses().claim(), 0)).expect("bind");
-    let address = listener.local_addr().expect("an address");
-    let etcdctl = Etcdctl::ours(vec![format!("http://{address}")]);
-    let silenced = start_relay(listener, site.cluster.member(0).client());
-
+    let (etcdctl, silenced) = relayed_etcdctl(site);
     let arguments = [&["apply", "/app/", "-", "--yes", "--command-timeout", "60s"], flags].concat();
     let apply = thread::spawn(move || etcdctl.run_with_input(&arguments, &format!("a: {VALUE}")));
     (apply, silenced.recv_timeout(TIMEOUT).expect("the write"))
+}
+
+/// Returns an `etcdctl` that uses a relay, and the channel of [`start_relay`].
+fn relayed_etcdctl(site: &Operator) -> (Etcdctl, mpsc::Receiver<TcpStream>) {
+    let listener = TcpListener::bind((site.cluster.addresses().claim(), 0)).expect("bind");
+    let address = listener.local_addr().expect("an address");
+    let etcdctl = Etcdctl::ours(vec![format!("http://{address}")]);
+    (etcdctl, start_relay(listener, site.cluster.member(0).client()))
 }
 
 /// Relays connections to a member. When [`VALUE`] is sent for the first time, the relay discards all

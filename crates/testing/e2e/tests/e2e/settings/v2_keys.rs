@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
 use e2e::Operator;
-use e2e::operator::hinted;
+use e2e::operator::{exported, hinted};
 
 use super::exits;
 
@@ -28,7 +28,7 @@ fn check_the_three_commands(mut site: Operator) {
     site.ok("v2 set /app/same 1 && v2 set /app/locks/mine me --ttl 600");
     site.ok(r#"printf '%s\n' 'db/host: db1' 'jobs/: ""' 'same: 1' 'text: a+b&c=%41 é' > app.yaml"#);
     let original = site.ok("etcdctl export --v2 --skip-hidden app");
-    assert_eq!(original, "db: x\nold/deep/key: 1\nsame: 1\n");
+    assert_eq!(original, exported("db: x\nold/deep/key: 1\nsame: 1\n"));
     site.fails("ETCDCTL_API= etcdctl export /app", &["add --v2"]);
 
     exits(&mut site, "etcdctl apply --v2 /app app.yaml --yes", 3, &["app.yaml:1:1", "--prune"]);
@@ -37,7 +37,7 @@ fn check_the_three_commands(mut site: Operator) {
 
     let written = site.run("etcdctl apply --v2 /app app.yaml --prune --yes");
     assert_eq!(written.code, 0, "{written}");
-    site.ok("etcdctl diff --v2 /app app.yaml && etcdctl export --v2 --skip-hidden /app | cmp - app.yaml");
+    site.ok("etcdctl diff --v2 /app app.yaml && etcdctl export --v2 --skip-hidden /app | grep -v '^#' | cmp - app.yaml");
     assert_eq!(site.ok("v2 get /app/locks/mine && v2 get /apple"), "me\n1\n");
 
     site.ok(&format!("{} --yes", hinted(&written.stderr, "to undo")));
@@ -60,8 +60,27 @@ fn the_undo_of_v2_touches_only_what_was_applied() {
     site.ok("v2 set /app/theirs 1");
     assert!(!site.ok(&format!("{} --yes", hinted(&written.stderr, "to undo"))).contains("secret"));
 
-    assert_eq!(site.ok("etcdctl export --v2 /app"), "a: old-secret\nempty/: \"\"\ntheirs: 1\n");
+    assert_eq!(
+        site.ok("etcdctl export --v2 /app"),
+        exported("a: old-secret\nempty/: \"\"\ntheirs: 1\n")
+    );
     site.fails("v2 get /app/_flag", &["Key not found"]);
+}
+
+#[test]
+fn the_undo_of_v2_leaves_later_writes_alone() {
+    let mut site = Operator::start("settings-v2-later", 1, &[]);
+    site.ok("export TMPDIR=$PWD; for key in a b deleted changed; do v2 set /app/$key old; done");
+    let written =
+        site.run(r"printf '%s: 1\n' a b changed created | etcdctl apply --v2 /app - --prune --yes");
+    let undo = format!("{} --yes", hinted(&written.stderr, "to undo"));
+
+    site.ok("v2 rm /app/b; for key in deleted changed created; do v2 set /app/$key theirs; done");
+    exits(&mut site, &undo, 75, &["others have changed 4 keys", "--skip-changed"]);
+
+    site.ok(&format!("{undo} --skip-changed"));
+    let expected = exported("a: old\nchanged: theirs\ncreated: theirs\ndeleted: theirs\n");
+    assert_eq!(site.ok("etcdctl export --v2 /app"), expected);
 }
 
 #[test]
@@ -71,11 +90,12 @@ fn a_directory_with_hidden_keys_is_kept() {
 
     exits(
         &mut site,
-        "echo 'd: 1' | etcdctl apply --v2 /app - --prune --yes",
+        "echo 'd: 1' | etcdctl apply --v2 /app - --allow-unrelated --prune --yes",
         1,
         &["cannot replace /app/d/"],
     );
-    let pruned = site.run("echo 'a: 1' | etcdctl apply --v2 /app - --prune --yes");
+    let pruned =
+        site.run("echo 'a: 1' | etcdctl apply --v2 /app - --allow-unrelated --prune --yes");
     assert!(pruned.code == 0 && pruned.stderr.contains("name it in the source"), "{pruned}");
     site.ok(r"printf 'a: 1\nd/:\n' | etcdctl diff --v2 /app - && v2 get /app/d/_hidden");
 }
@@ -121,4 +141,7 @@ fn a_v2_key_that_changes_after_the_preview_is_not_overwritten() {
     keyboard.write_all(b"y\n").unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(75));
     assert_eq!(site.ok("v2 get /app/a"), "theirs\n");
+
+    // Nothing was written, so the undo has no keys.
+    assert_eq!(site.ok("cat etch-undo-*/*.yaml | grep -c a: || :"), "0\n");
 }

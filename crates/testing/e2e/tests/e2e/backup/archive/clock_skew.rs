@@ -31,7 +31,7 @@ fn a_brief_forward_clock_jump_does_not_affect_later_restores() {
         "{restored}"
     );
     assert!(
-        site.ok("etcdctl revert --prefix /k/ --from $ARCHIVE --to-time $then")
+        site.ok("etcdctl revert --prefix /k/ --from $ARCHIVE --to-time $then --dry-run")
             .contains(" 1 to delete")
     );
 }

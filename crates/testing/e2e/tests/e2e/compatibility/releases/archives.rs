@@ -24,7 +24,7 @@ fn archiving_works_with_a_go_or_etch_leader(go: Program) {
     let changes = site.changes("etcdctl history --prefix /", &["key", "cause"]);
     assert_eq!(changes, ["/etch client", "/go -", "/etch client", "/go -"]);
 
-    site.ok("via $M1 del --prefix / && via $M1 compaction 6 && via $M0 revert --prefix / --from $ARCHIVE --to-revision 3 --yes");
+    site.ok("via $M1 del --prefix / && via $M1 compaction 6 && via $M0 revert --prefix / --allow-root --from $ARCHIVE --to-revision 3 --yes");
     assert_eq!(site.keys("/"), "/etch 0 /go 0");
     site.ok("etcdutl archive verify $ARCHIVE && etcdutl archive restore $ARCHIVE --to-revision 4 -o past.db");
     let (file, spec) =
