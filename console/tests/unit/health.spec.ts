@@ -65,15 +65,16 @@ test("each kind of finding has texts and is in the guide, and a new one is shown
   expect(findingsOf(clusterWith("new"))).toMatchObject([{ title: "cause", advice: "remedy" }]);
 });
 
-test("a command names the user only if it has signed in with a password", () => {
+test("a command names the endpoint, and the user if it has signed in with a password", () => {
+  const program = "etcdctl --endpoints=http://localhost:2379";
   const rights = { user: "ann" } as Rights;
   session.value = { v3: rights, v2: rights } as Session;
-  expect([etcdctl("v3"), etcdctl("v2")]).toEqual(["etcdctl", "ETCDCTL_API=2 etcdctl"]);
+  expect([etcdctl("v3"), etcdctl("v2")]).toEqual([program, `ETCDCTL_API=2 ${program}`]);
   credentials.token = "token";
   credentials.v2 = { name: "ann", password: "secret" };
   expect([etcdctl("v3"), etcdctl("v2")]).toEqual([
-    "etcdctl --user=ann",
-    "ETCDCTL_API=2 etcdctl --username=ann",
+    `${program} --user=ann`,
+    `ETCDCTL_API=2 ${program} --username=ann`,
   ]);
   [session.value, credentials.v2] = [null, null];
 });
