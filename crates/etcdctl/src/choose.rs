@@ -115,6 +115,12 @@ fn read(variable: Option<Api>, args: &[OsString]) -> Result<(Api, Request), Stop
     }
 
     let (Api::V3, Request::Run(_, call)) = (api, &mut request) else { return Ok((api, request)) };
+
+    // The choice of the API may already print a note. A variable can select the output format too.
+    let mut with_variables = call.clone();
+    with_variables.read_environment("ETCDCTL_", std::env::vars_os());
+    offline::protect_data(&with_variables);
+
     global_flags::apply_v2_variables(call, variable);
 
     let leans_to_v3 = !matches!(&old, Ok(Request::Run(_, old)) if is_plain(old));

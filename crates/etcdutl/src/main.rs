@@ -82,6 +82,9 @@ fn run(args: &[OsString]) -> Result<(), Stop> {
     });
     match request? {
         Request::Print(text) => print(&text),
-        Request::Run(run, call) => run(&call).map_err(|stop| call.with_choices(stop)),
+        Request::Run(run, call) => {
+            offline::protect_data(&call);
+            run(&call).map_err(|stop| call.with_choices(stop))
+        }
     }
 }

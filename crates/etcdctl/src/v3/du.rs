@@ -9,11 +9,11 @@ use cli::{Call, Command, Flag, Kind, Stop, escape, human_size};
 use etch_client::browse::FindRequest;
 use etch_client::etcdserverpb::RangeRequest;
 use futures_util::TryStreamExt as _;
-use gojson::{Object, push_list, replace_broken};
+use gojson::{Object, push_list};
 
 use super::range::Range;
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
-use super::show::Show;
+use super::show::{Show, text_or_base64};
 use super::v2_keys::{self, Subject, V2};
 
 /// Maximum number of subtrees that are printed. Smaller ones are only counted, so that a store with
@@ -243,9 +243,10 @@ impl Show for Sizes {
     fn json(&self, _: bool) -> String {
         let mut out = String::new();
         let mut object = Object::open(&mut out);
-        push_list(object.key("parts"), &self.parts, |out, part| {
+        let name = if self.left_out == 0 { "parts" } else { "largest_parts" };
+        push_list(object.key(name), &self.parts, |out, part| {
             let mut object = Object::open(out);
-            object.string("prefix", &replace_broken(&part.name));
+            text_or_base64(&mut object, "prefix", &part.name);
             object.number("keys", part.keys);
             object.number("bytes", part.bytes);
             object.finish();
@@ -273,7 +274,7 @@ mod tests {
         }
         let sizes = usage.finish();
         assert_eq!(sizes.total.keys, keys.len() as u64);
-        sizes.parts.into_iter().map(|part| (replace_broken(&part.name), part.bytes)).collect()
+        sizes.parts.into_iter().map(|part| (escape(&part.name), part.bytes)).collect()
     }
 
     #[test]

@@ -161,9 +161,14 @@ async fn search(session: &Session, text: &[u8], request: RangeRequest) -> Result
         stored::search(&session.client, text, request, &mut found).await?
     };
 
-    let response = RangeResponse { kvs: kept, ..response };
+    let is_found = response.count > 0;
+    let mut response = RangeResponse { kvs: kept, ..response };
+    // `count` is the number of all matches, which is unknown if the search has ended at `--limit`.
+    if response.more && session.format.kind == show::Kind::Json {
+        response.count = 0;
+    }
     show(session, &response)?;
-    outcome(&session.call, response.count > 0)
+    outcome(&session.call, is_found)
 }
 
 /// Escapes the keys that a search has found. Their values stay as they are, unless the output is a

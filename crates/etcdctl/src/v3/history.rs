@@ -4,17 +4,15 @@
 
 mod archived;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use cli::{Call, Clock, Command, Flag, Kind, Stop, note};
 use etch_client::history::{Change, ChangesRequest, Place};
-use gojson::{Object, push_list, replace_broken};
+use gojson::{Object, push_list};
 use offline::archive::{HISTORY, IDENTITY};
 
 use super::past::{self, FROM, Source};
 use super::range::PREFIX;
 use super::session::{self, BAD_ARGUMENTS, Session};
-use super::show::{self, Show};
+use super::show::{self, Show, text_or_base64};
 use super::stored::glimpse;
 use super::v2_keys::{self, Subject};
 
@@ -33,7 +31,8 @@ const FLAGS: &[Flag] = &[
         "only changes after this time, such as 2h or '2026-12-24 17:59'",
     ),
     Flag::new(&["until"], Kind::Text, "only changes up to this time"),
-    Flag::number(&["limit"], "maximum number of changes, up to 100000").or("100"),
+    Flag::number(&["limit"], "maximum number of changes, up to 100000; -w json has no default")
+        .or("100"),
     Flag::new(&["v2"], Kind::Switch, "read the v2 tree; revisions are then its indexes"),
     FROM,
     IDENTITY,
@@ -46,7 +45,7 @@ pub(crate) const COMMAND: Command =
         .with_details(
             "The newest change comes first; deleted keys are included. A compaction leaves only\n\
              the last change of each key that exists; --from reads older ones. -w json is for\n\
-             scripts; it has the first 256 bytes of each value, and marks longer ones.\n\
+             scripts; of a value over 256 bytes, it has only value_start, and no value.\n\
              Example: etcdctl history --prefix /app/ --since '10 minutes ago'",
         );
 
@@ -77,11 +76,15 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
     let subject =
         Subject { key: call.bytes(0), is_prefix: flags.is("prefix"), includes_past: true };
     let v2 = !flags.is_given("from") && subject.is_read_from_v2(&session).await?;
+
+    // A program would take a list that ends at the default limit for the whole history.
+    let is_json = session.format.kind == show::Kind::Json;
+    let lists_all = is_json && !flags.is_given("limit");
     let request = ChangesRequest {
         key: if v2 { v2_keys::path(subject.key) } else { subject.key.to_vec() }.into(),
         is_prefix: subject.is_prefix,
         v2,
-        limit: flags.number("limit"),
+        limit: if lists_all { LIMIT_MAX + 1 } else { flags.number("limit") },
         ..ChangesRequest::default()
     };
 
@@ -98,9 +101,16 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
             remarks
         }
     };
+    if history.changes.len() as u64 > LIMIT_MAX.cast_unsigned() {
+        let stop = Stop::error(session::FAILED, "there are more than 100000 changes");
+        return Err(
+            stop.with_hint("select fewer with --since and --until, or the newest with --limit")
+        );
+    }
+
     remarks.extend(history.clock_warning());
-    if session.format.kind == show::Kind::Json {
-        remarks.extend(history.truncation_warning(v2));
+    if is_json {
+        remarks.extend(history.truncation_remark(v2));
     }
 
     session.show(&history)?;
@@ -185,9 +195,12 @@ impl History {
         }
         let mut newest_ms = i64::MAX;
         if let Some(until) = self.until {
-            match source.moment(until, request.v2).await?.revision {
+            let moment = source.moment(until, request.v2).await?;
+            match moment.revision {
                 0 => newest_ms = until,
                 last => {
+                    // The changes without a time that follow may be older than `until` too.
+                    let last = last + moment.unknown;
                     note(&format!("until {}: up to {unit} {last}", self.clock.show(until)));
                     request.before = Some(Place { revision: last + 1, sub: 0 });
                 }
@@ -255,7 +268,7 @@ impl History {
     }
 
     /// Says how to read a whole value, if one is truncated.
-    fn truncation_warning(&self, is_v2: bool) -> Option<String> {
+    fn truncation_remark(&self, is_v2: bool) -> Option<String> {
         let change = self.changes.iter().find(|change| is_truncated(change))?;
         let key = cli::quote(&change.key);
         let command = if is_v2 {
@@ -264,8 +277,9 @@ impl History {
             format!("ETCDCTL_API=3 etcdctl get --rev {} -- {key}", change.revision)
         };
         Some(format!(
-            "warning: values marked value_truncated end after {} bytes; to read one in full: {command}",
-            change.value.len()
+            "values over {} bytes have only value_start; to read one in full: {}",
+            change.value.len(),
+            crate::isolated::direct(&command)
         ))
     }
 
@@ -291,10 +305,7 @@ impl Show for History {
             let mut object = Object::open(out);
             object.signed("revision", change.revision);
             object.string("action", &change.action);
-            object.string("key", &replace_broken(&change.key));
-            if str::from_utf8(&change.key).is_err() {
-                object.string("key_base64", &BASE64.encode(&change.key));
-            }
+            text_or_base64(&mut object, "key", &change.key);
             let time = self.time(change).unwrap_or_default();
             let (user, certificate) = (&change.user, &change.certificate);
             let known = [
@@ -309,10 +320,8 @@ impl Show for History {
                 .filter(|(_, text)| !text.is_empty())
                 .for_each(|(name, text)| object.string(name, text));
             if change.action != "delete" {
-                object.string("value", &replace_broken(&change.value));
-                if str::from_utf8(&change.value).is_err() {
-                    object.string("value_base64", &BASE64.encode(&change.value));
-                }
+                let name = if is_truncated(change) { "value_start" } else { "value" };
+                text_or_base64(&mut object, name, &change.value);
                 object.signed("value_size", change.value_size);
                 if is_truncated(change) {
                     object.boolean("value_truncated", true);

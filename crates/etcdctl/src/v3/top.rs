@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use cli::{Call, Command, Flag, Kind, Stop, escape, human_size, print};
 use etch_client::history::{HeldBackClient, TopRequest, TopResponse, Usage};
-use gojson::{Object, push_list, replace_broken};
+use gojson::{Object, push_list};
 
 use super::each_member::{EachMember, Responses};
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session};
-use super::show::{self, Show};
+use super::show::{self, Show, text_or_base64};
 
 /// The heading of each table, and its name in JSON.
 const TABLES: [(&str, &str); 4] =
@@ -27,7 +27,8 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 const FLAGS: &[Flag] = &[
     Flag::new(&["interval"], Kind::Time, "sampling interval, from 100ms to 1m").or("2s"),
     Flag::number(&["depth"], "number of key levels that form a prefix").or("2"),
-    Flag::number(&["limit"], "maximum number of rows in each table").or("5"),
+    Flag::number(&["limit"], "maximum number of rows in each table; -w json has no default")
+        .or("5"),
     Flag::new(&["once"], Kind::Switch, "take only one sample, even on a terminal"),
 ];
 
@@ -61,6 +62,10 @@ fn run(call: &Call) -> Result<(), Stop> {
         let is_live = session.format.kind == show::Kind::Simple
             && std::io::stdout().is_terminal()
             && !flags.is("once");
+        // A program would take a table that ends at the default limit for all clients.
+        let lists_all = session.format.kind == show::Kind::Json && !flags.is_given("limit");
+        let limit = if lists_all { usize::MAX } else { limit };
+
         let timeout = interval
             + session.call.globals.time("command-timeout").unwrap_or(Duration::from_secs(5));
         let members = EachMember::find(&session).await?;
@@ -207,7 +212,7 @@ impl Show for Load {
         for ((_, name), rows) in TABLES.iter().zip(&self.tables) {
             push_list(object.key(name), rows, |out, row| {
                 let mut object = Object::open(out);
-                object.string("name", &replace_broken(&row.name));
+                text_or_base64(&mut object, "name", &row.name);
                 sums(&mut object, row);
                 object.finish();
             });

@@ -1,12 +1,45 @@
 //! Prints on standard output, whose reader may close the pipe at any time, and on standard error.
 
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, IsTerminal as _, Write as _};
+use std::sync::OnceLock;
 
 use signal_hook::consts::SIGPIPE;
 use signal_hook::low_level::emulate_default_handler;
 
 use crate::escape::escape_lines;
 use crate::stop::{Stop, hint_line};
+
+/// The syntax of standard output, if a program is going to read it.
+static DATA: OnceLock<Data> = OnceLock::new();
+
+/// The syntax of output that is meant for a program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Data {
+    /// YAML, which can have comments.
+    Yaml,
+    /// A syntax without comments.
+    Other,
+}
+
+/// Declares that standard output is data, which nothing else may get into.
+///
+/// Under `kubectl exec -it … > file`, both streams are one terminal, and all that it shows lands in
+/// the file. A process cannot tell that from a terminal that somebody reads. So if both streams are
+/// terminals, progress is not shown, and notes become comments or are left out. Errors are printed.
+pub fn declare_data(data: Data) {
+    DATA.get_or_init(|| data);
+}
+
+/// Whether standard output was declared to be data.
+pub(crate) fn is_data() -> bool {
+    DATA.get().is_some()
+}
+
+/// Returns the syntax of the data into which standard error would get, if there is any.
+pub(crate) fn data_on_stderr() -> Option<Data> {
+    let data = DATA.get().copied()?;
+    (std::io::stdout().is_terminal() && std::io::stderr().is_terminal()).then_some(data)
+}
 
 /// Prints text and flushes it, so that a reader sees each event immediately.
 ///
@@ -38,8 +71,15 @@ pub fn print_bytes(bytes: &[u8]) -> Result<(), Stop> {
 
 /// Prints a line on standard error, with control characters escaped. Errors are ignored.
 pub fn note(line: &str) {
+    let line = escape_lines(line.as_bytes());
+    let line = match data_on_stderr() {
+        None => line,
+        Some(Data::Yaml) => format!("# {}", line.replace('\n', "\n# ")),
+        Some(Data::Other) => return,
+    };
+
     // A closed standard error must not make the command fail.
-    let _ = writeln!(std::io::stderr(), "{}", escape_lines(line.as_bytes()));
+    let _ = writeln!(std::io::stderr(), "{line}");
 }
 
 /// Prints a hint on standard error, to explain the previous line or suggest a fix.

@@ -3,7 +3,7 @@
 //! Invariants: the terminal shows typed text again afterwards, even if a signal ends the program. Signals then have the
 //!             same effect as before.
 
-use std::io::{self, BufRead as _, Write as _};
+use std::io::{self, BufRead as _, Write};
 use std::os::fd::AsFd as _;
 
 use nix::errno::Errno;
@@ -11,6 +11,8 @@ use nix::sys::select::{FdSet, select};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::termios::{LocalFlags, SetArg, Termios, tcgetattr, tcsetattr};
 use nix::sys::time::TimeVal;
+
+use crate::output::{Data, data_on_stderr, is_data};
 
 /// Maximum length of a password.
 const PASSWORD_MAX_BYTES: usize = 64 * 1024;
@@ -26,13 +28,19 @@ const ENDS: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Sign
 pub fn ask(prompt: &str) -> io::Result<String> {
     // Echo must be turned off before the prompt appears, because a user may start typing at once.
     let hidden = Hidden::begin()?;
-    let mut stdout = io::stdout();
-    stdout.write_all(prompt.as_bytes())?;
-    stdout.flush()?;
+
+    // Go's tools ask on standard output. In a YAML file, `Password:` would become a key.
+    let screen: &mut dyn Write = if is_data() { &mut io::stderr() } else { &mut io::stdout() };
+    if data_on_stderr() == Some(Data::Yaml) {
+        screen.write_all(b"# ")?;
+    }
+    screen.write_all(prompt.as_bytes())?;
+    screen.flush()?;
+
     let line = read_line(|| hidden.as_ref().map_or(Ok(()), Hidden::wait_for_input));
     drop(hidden);
     // The terminal did not show the newline that the user typed.
-    stdout.write_all(b"\n")?;
+    screen.write_all(b"\n")?;
     of_line(line?)
 }
 

@@ -10,11 +10,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Width of the bar in characters.
 const WIDTH: usize = 40;
 
-/// A progress bar on standard error. It is only shown if standard error is a terminal.
+/// A progress bar on standard error. It is only shown on a terminal that carries no data.
 #[derive(Debug)]
 pub struct ProgressBar {
     what: &'static str,
-    is_terminal: bool,
+    is_visible: bool,
     shown_at: Option<Instant>,
 }
 
@@ -22,13 +22,13 @@ impl ProgressBar {
     /// Creates a bar. `what` says what was done to the bytes or keys, for example `saved`.
     #[must_use]
     pub fn new(what: &'static str) -> Self {
-        Self { what, is_terminal: std::io::stderr().is_terminal(), shown_at: None }
+        Self { what, is_visible: is_visible(), shown_at: None }
     }
 
     /// Updates the bar, unless the last update was only a moment ago.
     pub fn show(&mut self, done: u64, whole: u64) {
         let is_due = self.shown_at.is_none_or(|at| at.elapsed() >= PAUSE) || done == whole;
-        if !self.is_terminal || !is_due {
+        if !self.is_visible || !is_due {
             return;
         }
         self.shown_at = Some(Instant::now());
@@ -50,7 +50,7 @@ impl Drop for ProgressBar {
 }
 
 /// Shows for how long work of unknown size has been running, from its first second until this value
-/// is dropped. It is only shown if standard error is a terminal.
+/// is dropped. It is only shown where a [`ProgressBar`] would be.
 #[derive(Debug)]
 #[must_use]
 pub struct ElapsedTime(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
@@ -68,8 +68,7 @@ impl ElapsedTime {
             }
             let _ = write!(std::io::stderr(), "{erase}");
         };
-        let thread =
-            std::io::stderr().is_terminal().then(|| std::thread::Builder::new().spawn(tick));
+        let thread = is_visible().then(|| std::thread::Builder::new().spawn(tick));
         Self(thread.and_then(Result::ok).map(|thread| (stop, thread)))
     }
 
@@ -86,6 +85,10 @@ impl Drop for ElapsedTime {
             let _ = thread.join();
         }
     }
+}
+
+fn is_visible() -> bool {
+    std::io::stderr().is_terminal() && crate::output::data_on_stderr().is_none()
 }
 
 fn line(what: &str, done: u64, whole: u64) -> String {

@@ -8,6 +8,7 @@
 
 pub mod archive;
 mod backup_command;
+mod data_output;
 mod defrag;
 mod lag;
 mod manual;
@@ -17,6 +18,7 @@ mod scratch;
 mod status;
 
 pub use backup_command::back_up;
+pub use data_output::protect_data;
 pub use defrag::defragment;
 pub use lag::{recover_arguments, warn_of_lag};
 pub use manual::write_manual;

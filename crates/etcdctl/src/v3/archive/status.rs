@@ -163,7 +163,9 @@ impl Show for Status<'_> {
         object.signed("revision", self.newest.revision);
         if let Some((name, response)) = self.writer {
             object.string("writer", name);
-            object.string("history", &response.history);
+            if !response.history.is_empty() {
+                object.string("history", &response.history);
+            }
             self.time(response.base_unix_ms).inspect(|time| object.string("newest_base", time));
         }
         object.strings("problems", &self.problems);

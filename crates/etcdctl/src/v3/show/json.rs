@@ -88,6 +88,17 @@ pub(super) fn bytes(object: &mut Object<'_>, name: &'static str, value: &[u8]) {
     }
 }
 
+/// Adds bytes as a string. If they are not UTF-8, a string could not hold them, so they are added in
+/// Base64 as `NAME_base64` instead.
+pub(crate) fn text_or_base64(object: &mut Object<'_>, name: &str, value: &[u8]) {
+    match str::from_utf8(value) {
+        Ok(text) => gojson::push_string(object.entry(name), text),
+        Err(_) => {
+            gojson::push_string(object.entry(&format!("{name}_base64")), &BASE64.encode(value))
+        }
+    }
+}
+
 /// Adds a list of objects, unless it is empty.
 pub(super) fn list<T>(
     object: &mut Object<'_>,

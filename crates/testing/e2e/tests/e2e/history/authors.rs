@@ -104,6 +104,9 @@ fn a_time_among_changes_without_timestamps_is_refused() {
     site.restart(|spec| spec.set("record-authors", "false"));
     site.ok("etcdctl put k two");
     site.fails("etcdctl get k --at $(date -u +%FT%T.%3NZ)", &["it is one of 2 to 3"]);
+
+    // A list of changes can show all that may be meant.
+    assert_eq!(site.changes("etcdctl history k --until $(now)", &["value"]), ["two", "one"]);
 }
 
 #[test]

@@ -14,6 +14,8 @@ fn history_marks_a_truncated_value_and_says_how_to_read_it() {
         let changes = site.json(line);
         assert_eq!(changes[0]["value_truncated"], Value::Null, "{line}");
         assert_eq!(changes[1]["value_truncated"], true, "{line}");
+        assert_eq!(changes[1]["value"], Value::Null, "{line}");
+        assert_eq!(changes[1]["value_start"], long[..256], "{line}");
 
         let stderr = site.run(&format!("{line} -w json")).stderr;
         let advice = stderr.lines().find_map(|line| line.split_once("in full: "));
@@ -28,6 +30,6 @@ fn history_marks_a_truncated_value_and_says_how_to_read_it() {
 fn revert_previews_the_first_line_that_differs() {
     let mut site = Operator::start("long-revert", 1, &[]);
     site.ok("seq 40 | etcdctl put /k; seq 40 | sed s/30/thirty/ | etcdctl put /k");
-    let preview = site.ok("etcdctl revert /k --to-revision 2");
+    let preview = site.ok("etcdctl revert /k --to-revision 2 --dry-run --show-values");
     assert!(preview.starts_with("change  /k  first in line 30: thirty -> 30\n"), "{preview}");
 }

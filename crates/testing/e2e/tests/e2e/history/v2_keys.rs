@@ -30,7 +30,7 @@ fn du_search_and_history_read_the_keys_of_the_chosen_api() {
         check(&mut site, &format!("ETCDCTL_API= etcdctl {command}"), in_v2, "using the v2 API");
     }
     let limited = site.json("etcdctl get --v2 --search p --limit 1 ''");
-    assert!(limited["count"] == 1 && limited["more"] == true, "{limited}");
+    assert!(limited["count"].is_null() && limited["more"] == true, "{limited}");
 
     // Once v3 is in use, its users get the output that they always got.
     site.ok("etcdctl put /other 1; etcdctl snapshot save s.db");
