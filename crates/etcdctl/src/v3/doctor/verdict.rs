@@ -106,14 +106,27 @@ impl Show for Verdict {
             json!({"voters": voters, "active": active, "needed": needed, "may_fail": may_fail})
         });
         let findings = self.cluster.findings.iter().map(|it| self.finding_json(it));
+        // Each cluster has a member, so an empty list means that the members are unknown.
+        let members = (!self.cluster.members.is_empty()).then(|| Vec::from_iter(members));
         let verdict = json!({
             "status": self.status(),
             "quorum": quorum,
-            "members": Vec::from_iter(members),
+            "members": members,
             "findings": Vec::from_iter(findings),
             "held_back": Vec::from_iter(self.held_back.iter().map(HeldBack::json)),
             "short_history": self.short_history.as_ref().map(ShortHistory::json),
         });
         verdict.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_members_are_not_an_empty_list() {
+        let verdict = Verdict::new(MembersResponse::default(), Vec::new(), None);
+        assert!(verdict.json(false).contains(r#""members":null"#));
     }
 }
