@@ -7,13 +7,19 @@ use mvcc::kv::KvView;
 use mvcc::{History, HistoryError, Store};
 use types::{KeyRange, RevKey, Revision};
 
+use super::malformed_row;
 use super::page::Page;
-use super::{STEP_KEYS, malformed_row};
 
-/// A row costs one unit of work, as a key in the index does, and one more for each so many bytes.
+/// Reading a row costs one unit of work, and one more for each so many bytes.
 const WORK_UNIT_BYTES: usize = 256;
-/// The work that a window should take. It is half a step, so that most windows need only one.
-const WINDOW_WORK: i64 = 1_024;
+/// The further work for a row of a requested key, which is looked up in the index.
+const MATCH_WORK: usize = 8;
+/// The work that a window should take. If all rows match, that is about a full page.
+const WINDOW_WORK: i64 = 10_240;
+/// The work after which a step ends. Most windows fit into one step.
+const STEP_WORK: usize = 16_384;
+/// The number of rows in a window that lies within one revision.
+const PART_ROWS: i64 = 1_024;
 /// The number of revisions in the first window.
 const FIRST_WIDTH: i64 = 8;
 /// A window is at most this many times as wide as the previous window.
@@ -50,7 +56,7 @@ impl Walk {
         }
     }
 
-    /// Reads as many rows as correspond to one step through the index.
+    /// Reads the rows of one step, up to the end of the current window.
     pub(super) fn read(&mut self, keys: &KeyRange, rows: &dyn History) -> Result<(), HistoryError> {
         let from = match self.position.take() {
             Some(position) => position,
@@ -63,7 +69,7 @@ impl Walk {
             if at >= self.window.end {
                 return ControlFlow::Break(());
             }
-            if work >= STEP_KEYS {
+            if work >= STEP_WORK {
                 self.position = Some(at);
                 return ControlFlow::Break(());
             }
@@ -74,6 +80,7 @@ impl Walk {
 
             work += 1 + row.len() / WORK_UNIT_BYTES;
             if keys.contains(pair.key) {
+                work += MATCH_WORK;
                 self.unchecked.push((at, Bytes::copy_from_slice(pair.key)));
             }
             ControlFlow::Continue(())
@@ -112,7 +119,7 @@ impl Walk {
         // One delete can change millions of keys, so a page may begin and end within a revision.
         let end = self.window.start;
         let start = if end.sub > 0 {
-            RevKey::new(end.main, (end.sub - WINDOW_WORK).max(0))
+            RevKey::new(end.main, (end.sub - PART_ROWS).max(0))
         } else {
             RevKey::new(Revision(end.main.0.saturating_sub(self.width)), 0)
         };

@@ -58,7 +58,10 @@ pub fn list(
     let mut changes = Vec::new();
     let mut stamps = Reader::new(&stamps, Series::V2);
     while first < end && changes.len() < limit && before - end < SEARCHED_MAX {
-        let start = end.saturating_sub(limits::V2_HISTORY_CHUNK_EVENTS).max(first);
+        // The next request reads the unlisted part of the last chunk again. So the first chunk is
+        // no longer than the response, and the chunks grow only as more events are searched.
+        let events = (before - end).clamp(limit as u64, limits::V2_HISTORY_CHUNK_EVENTS);
+        let start = end.saturating_sub(events).max(first);
         let rows = EventRows::pin_kept(shared, start..end);
         let removals = subject.removals(shared, &rows)?;
 
