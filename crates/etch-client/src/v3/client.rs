@@ -312,7 +312,11 @@ impl Client {
         repeat: Repeat,
         request: impl prost::Message,
     ) -> Result<A, Error> {
-        Ok(self.call_method(Method::Unary(path), repeat, raw::encode(&request)).await?.decode()?)
+        match self.call_method(Method::Unary(path), repeat, raw::encode(&request)).await {
+            Ok(response) => Ok(response.decode()?),
+            Err(error) if path.starts_with("/etch.") => Err(error.of_own_service()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Sends a request to the first endpoint, and does not retry if that fails.

@@ -236,14 +236,24 @@ impl From<Status> for Error {
                 Status::unavailable(format!("{BROKEN}: {root}; does the endpoint need https://?"))
             }
             Some(root) => Status::unavailable(format!("{BROKEN}: {root}")),
-            None => match http_status(&status) {
-                Some("413") => Status::resource_exhausted(Reason::TooLargeForProxy.text()),
-                Some(code @ ("403" | "404")) => Status::unimplemented(format!(
-                    "the endpoint does not serve this request (HTTP status {code})"
-                )),
-                _ => status,
-            },
+            None if http_status(&status) == Some("413") => {
+                Status::resource_exhausted(Reason::TooLargeForProxy.text())
+            }
+            None => status,
         })
+    }
+}
+
+impl Error {
+    /// Converts the error of a request to one of etch's own services. A proxy may forward only those
+    /// of etcd, and is then like a member that lacks the method.
+    pub(super) fn of_own_service(self) -> Self {
+        match self {
+            Self::Refused(status) if matches!(http_status(&status), Some("403" | "404")) => {
+                Self::Refused(Status::unimplemented("a proxy does not forward etch's services"))
+            }
+            other => other,
+        }
     }
 }
 
@@ -290,6 +300,13 @@ fn text(status: &Status) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_error_page_of_a_proxy_ends_no_stream() {
+        let page = || Error::from(Status::internal("while receiving response with status: 404"));
+        assert!(page().is_passing_for_stream());
+        assert_eq!(page().of_own_service().code(), Some(Code::Unimplemented));
+    }
 
     #[test]
     fn error_messages_match_the_go_client() {
