@@ -4,12 +4,14 @@
 //!             never changes the cluster.
 //! Source:     decision 0042.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::time::Duration;
 
 use cli::{Call, Stop, escape, note, print};
 use discovery::{UnreadV2, V2Holds, Verdict, is_refusal, v3_had, v3_has_keys};
 use etch_client::etcdserverpb::RangeRequest;
+use etch_client::proto::etch::SessionResponse;
 use etch_client::v2::{self, Get, Node, Watch};
 use etch_client::{Client, Error, User};
 use futures_util::future::select_ok;
@@ -54,6 +56,8 @@ pub(crate) fn ask(
         let needs_user = matches!(topic, Topic::Get | Topic::Watch);
         let Some((client, full)) = session::probe(call, needs_user).await else { return Ok(()) };
         let key = call.bytes(0);
+        // A variable can set this flag too, and v2's commands lack it.
+        let leans_to_v3 = leans_to_v3 || full.globals.is("insecure-skip-tls-verify");
 
         let verdict = match topic {
             Topic::Get => of_get(&client, key, leans_to_v3).await,
@@ -110,10 +114,12 @@ async fn of_get(client: &Client, key: &[u8], leans_to_v3: bool) -> Result<Verdic
     }
 
     // A deleted key still counts for v3. `v2-to-v3` has copied it under its path in v2.
-    let path = v2_keys::path(key);
-    let is_deleted =
-        v3_had(client, &path, false).await? || (path != key && v3_had(client, key, false).await?);
-    Ok(if is_deleted { if_deleted } else { verdict })
+    for spelling in BTreeSet::from([key.to_vec(), v2_keys::path(key)]) {
+        if v3_had(client, [spelling.into()].into()).await? {
+            return Ok(if_deleted);
+        }
+    }
+    Ok(verdict)
 }
 
 /// Chooses the API for a key. Returns `None` if neither has it.
@@ -199,7 +205,7 @@ async fn follow_v2(call: Call, key: &[u8]) -> Result<(), Stop> {
         Ok((event, _)) => event,
         Err(error) if error.is_code(HISTORY_CLEARED) => return Err(Stop::error(FAILED, error)),
         // A change that v2 withholds matters only while v3 is not in use.
-        Err(error) if error.is_code(UNAUTHORIZED) && client.user().is_none() => {
+        Err(error) if error.is_code(UNAUTHORIZED) && !is_user_of_v3(&client).await => {
             let v3_has_keys = v3_has_keys(&client).await.map_err(session::failed)?;
             return if v3_has_keys { Ok(()) } else { Err(conflict(key)) };
         }
@@ -214,6 +220,12 @@ async fn follow_v2(call: Call, key: &[u8]) -> Result<(), Stop> {
     note_v2();
     print(&crate::v2::format::response(&event, "simple"))?;
     std::process::exit(0)
+}
+
+/// Whether the client has a user, and that user may be meant for v3's auth.
+async fn is_user_of_v3(client: &Client) -> bool {
+    let is_auth_off = |rights: SessionResponse| rights.v3.is_some_and(|v3| !v3.is_auth_on);
+    client.user().is_some() && !client.rights(false).await.ok().flatten().is_some_and(is_auth_off)
 }
 
 /// Waits for a change of a v2 key at the only endpoint of `client`.

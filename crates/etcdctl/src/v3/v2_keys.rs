@@ -75,7 +75,7 @@ impl Subject<'_> {
     async fn has_past(self, client: &Client, key: &[u8], v2: bool) -> Result<bool, Stop> {
         let (key, is_prefix) = (key.to_vec().into(), self.is_prefix);
         let request = ChangesRequest { key, is_prefix, v2, ..ChangesRequest::default() };
-        Ok(has_changes(client, request).await.map_err(failed)? == Some(true))
+        Ok(has_changes(client, request, |_| true).await.map_err(failed)? == Some(true))
     }
 
     async fn is_live_in_v2(self, client: &Client, path: &[u8]) -> Result<bool, Stop> {

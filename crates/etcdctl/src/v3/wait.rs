@@ -7,8 +7,9 @@
 use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, escape};
-use discovery::Condition;
+use discovery::Judgement;
 use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use etch_client::mvccpb::KeyValue;
 use etch_client::mvccpb::event::EventType;
 use etch_client::{Client, Event, WatchResponse, op};
 use tokio::sync::watch;
@@ -46,6 +47,25 @@ const READ_INTERVAL: Duration = Duration::from_secs(10);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
 /// How long the timeout waits for the watch alone, before it also reads the history.
 const REPLAY_DELAY: Duration = Duration::from_secs(1);
+
+enum Condition {
+    Exists,
+    HasValue(Vec<u8>),
+    Absent,
+}
+
+impl Condition {
+    /// Judges a range by its first key, whose revisions show how long it has been unchanged.
+    fn judge(&self, pairs: &[KeyValue]) -> Judgement {
+        match (self, pairs.first()) {
+            (Self::Exists, Some(_)) | (Self::Absent, None) => Judgement::Met,
+            (Self::HasValue(value), Some(pair)) if pair.value == *value => Judgement::Met,
+            (Self::HasValue(_), Some(pair)) => Judgement::UnmetSince(pair.mod_revision),
+            (Self::Absent, Some(pair)) => Judgement::UnmetSince(pair.create_revision),
+            (Self::Exists | Self::HasValue(_), None) => Judgement::Unmet,
+        }
+    }
+}
 
 /// The keys, and what they should become.
 struct Goal {
@@ -101,9 +121,8 @@ async fn time_out(session: &Session, goal: &Goal, progress: &Progress) -> Result
     let replayed = async {
         sleep(REPLAY_DELAY).await;
         let known = progress.unmet_through.borrow().unwrap_or(revision);
-        match discovery::was_met(&session.client, &goal.range, &goal.condition, known, revision)
-            .await
-        {
+        let judge = |pairs: &[KeyValue]| goal.condition.judge(pairs);
+        match discovery::was_met(&session.client, &goal.range, known, revision, judge).await {
             Ok(was_met) => was_met,
             // The watch may still succeed.
             Err(_) => std::future::pending().await,
@@ -162,7 +181,7 @@ impl Goal {
         let response = client.range(request).await.map_err(failed)?;
 
         let revision = response.header.unwrap_or_default().revision;
-        Ok(if self.condition.holds_for(response.kvs.first()) {
+        Ok(if self.condition.judge(&response.kvs) == Judgement::Met {
             State::Met
         } else {
             State::UnmetAt(revision)

@@ -11,30 +11,18 @@ const READS_MAX: usize = 128;
 /// A larger response is dropped, and requested again with fewer reads.
 const RESPONSE_MAX_BYTES: usize = 16 << 20;
 
-/// A condition on the first key of a range.
-#[derive(Clone, Debug)]
-pub enum Condition {
-    /// The range has a key.
-    Exists,
-    /// The key has this value.
-    HasValue(Vec<u8>),
-    /// The range is empty.
-    Absent,
+/// What the keys of a range at one revision say about a condition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Judgement {
+    /// It holds.
+    Met,
+    /// It does not hold.
+    Unmet,
+    /// It has not held at any time since this revision, so that period need not be read.
+    UnmetSince(i64),
 }
 
-impl Condition {
-    /// Whether the condition holds for a range with this first key.
-    #[must_use]
-    pub fn holds_for(&self, first: Option<&KeyValue>) -> bool {
-        match self {
-            Self::Exists => first.is_some(),
-            Self::HasValue(value) => first.is_some_and(|pair| pair.value == *value),
-            Self::Absent => first.is_none(),
-        }
-    }
-}
-
-/// Whether `condition` held for `range` at a revision after `after`, up to `newest`. As for a watch,
+/// Whether a condition held for `range` at a revision after `after`, up to `newest`. As for a watch,
 /// changes that have been compacted do not count.
 ///
 /// # Errors
@@ -42,9 +30,9 @@ impl Condition {
 pub async fn was_met(
     client: &Client,
     range: &RangeRequest,
-    condition: &Condition,
     after: i64,
     mut newest: i64,
+    judge: impl Fn(&[KeyValue]) -> Judgement,
 ) -> Result<bool, Error> {
     let (mut reads, mut reads_max) = (1, READS_MAX);
     while newest > after {
@@ -68,20 +56,13 @@ pub async fn was_met(
             let Some(Some(response_op::Response::Range(found))) = responses.next() else {
                 return Err(Status::internal("the response to a read is missing").into());
             };
-            let first = found.kvs.first();
-            if condition.holds_for(first) {
-                return Ok(true);
-            }
-
-            // An existing key's revisions show how long it has been unchanged, so that period
-            // is skipped. For a missing key, each revision has to be read.
-            let unmet_since = match (first, condition) {
-                (Some(pair), Condition::Absent) => pair.create_revision,
-                (Some(pair), _) => pair.mod_revision,
-                (None, _) => revision,
+            let (unmet_since, next_reads) = match judge(&found.kvs) {
+                Judgement::Met => return Ok(true),
+                Judgement::Unmet => (revision, reads_max),
+                Judgement::UnmetSince(since) => (since, 1),
             };
             newest = newest.min(unmet_since - 1);
-            reads = if first.is_some() { 1 } else { reads_max };
+            reads = next_reads;
         }
     }
     Ok(false)

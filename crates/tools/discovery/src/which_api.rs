@@ -3,12 +3,15 @@
 //! Invariants: a refusal never counts as an empty store. A v2 that is off or absent has no keys.
 //! Source:     decision 0042.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 use etch_client::browse::FindRequest;
 use etch_client::etcdserverpb::RangeRequest;
 use etch_client::history::ChangesRequest;
 use etch_client::{Client, Code, Error, ErrorKind, op, v2};
 
-use crate::replay::{Condition, was_met};
+use crate::replay::{Judgement, was_met};
 
 /// What v2 holds, seen from one command or one path of a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,44 +50,52 @@ impl Verdict {
 /// # Errors
 /// Fails if no member responds in time.
 pub async fn v3_has_keys(client: &Client) -> Result<bool, Error> {
-    match client.range(first_key(op::get_prefix(""))).await {
+    match client.range(RangeRequest { limit: 1, keys_only: true, ..op::get_prefix("") }).await {
         Ok(found) => Ok(!found.kvs.is_empty()),
         Err(error) if is_refusal(&error) => Ok(true),
         Err(error) => Err(error),
     }
 }
 
-/// Whether v3 remembers that it had a key, or one with a prefix. Without this, deleting the last key
-/// of v3 would bring back its old copy in v2.
+/// Whether v3 remembers that it had one of these keys. Without this, deleting the last key of v3
+/// would bring back its old copy in v2.
 ///
 /// # Errors
 /// Fails if no member responds in time.
-pub async fn v3_had(client: &Client, key: &[u8], is_prefix: bool) -> Result<bool, Error> {
-    let request =
-        ChangesRequest { key: key.to_vec().into(), is_prefix, ..ChangesRequest::default() };
-    if let Some(has_changes) = has_changes(client, request).await? {
+pub async fn v3_had(client: &Client, keys: BTreeSet<Bytes>) -> Result<bool, Error> {
+    let (Some(first), Some(last)) = (keys.first(), keys.last()) else { return Ok(false) };
+    let shared = first.iter().zip(last).take_while(|(left, right)| left == right).count();
+    let request = ChangesRequest {
+        key: first.slice(..shared),
+        is_prefix: keys.len() > 1,
+        ..ChangesRequest::default()
+    };
+    if let Some(has_changes) = has_changes(client, request, |key| keys.contains(key)).await? {
         return Ok(has_changes);
     }
 
     // Go's etcd lists no changes, so its earlier revisions are read. The first one has no keys.
-    let range = first_key(if is_prefix { op::get_prefix(key) } else { op::get(key) });
+    let range_end = [last, &b"\0"[..]].concat().into();
+    let range = RangeRequest { range_end, keys_only: true, ..op::get(first) };
     let revision = client.range(range.clone()).await?.header.unwrap_or_default().revision;
-    was_met(client, &range, &Condition::Exists, 1, revision).await
+    was_met(client, &range, 1, revision, |pairs| {
+        let has_one = pairs.iter().any(|pair| keys.contains(&pair.key));
+        if has_one { Judgement::Met } else { Judgement::Unmet }
+    })
+    .await
 }
 
-fn first_key(range: RangeRequest) -> RangeRequest {
-    RangeRequest { limit: 1, keys_only: true, ..range }
-}
-
-/// Whether the cluster knows a change that matches. Returns `None` if the member does not list
-/// changes: it runs Go's etcd, refuses the user, or has that API turned off.
+/// Whether the cluster knows a change that matches, of a key that `is_wanted` accepts. Returns `None`
+/// if the member does not list changes: it runs Go's etcd, refuses the user, or has that API turned off.
 ///
 /// # Errors
 /// Fails if no member responds in time.
 pub async fn has_changes(
     client: &Client,
     mut request: ChangesRequest,
+    is_wanted: impl Fn(&[u8]) -> bool,
 ) -> Result<Option<bool>, Error> {
+    // Usually the newest change settles it. Further pages are as large as the member allows.
     request.limit = 1;
     loop {
         let page = match client.changes(request.clone()).await {
@@ -95,10 +106,12 @@ pub async fn has_changes(
             }
             Err(error) => return Err(error),
         };
-        if !page.changes.is_empty() || page.next.is_none() {
-            return Ok(Some(!page.changes.is_empty()));
+
+        let is_found = page.changes.iter().any(|change| is_wanted(&change.key));
+        if is_found || page.next.is_none() {
+            return Ok(Some(is_found));
         }
-        request.before = page.next;
+        (request.before, request.limit) = (page.next, 0);
     }
 }
 

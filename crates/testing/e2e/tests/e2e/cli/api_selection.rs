@@ -211,8 +211,11 @@ fn watch_follows_v2_past_a_silent_endpoint_and_fails_if_v2_refuses_it() {
     assert_eq!(exit, Some(Exit::Code(0)), "{}", watch.log());
 
     shell.ok(ENABLE_V2_AUTH);
-    let refused = shell.run("etcdctl watch /k");
-    assert!(refused.exit == Exit::Code(1) && refused.stderr.contains("ETCDCTL_API"), "{refused:?}");
+    for line in ["etcdctl watch /k", "timeout 20 etcdctl --user root:wrong watch /k"] {
+        let refused = shell.run(line);
+        let names_variable = refused.stderr.contains("ETCDCTL_API");
+        assert!(refused.exit == Exit::Code(1) && names_variable, "{refused:?}");
+    }
 }
 
 #[test]

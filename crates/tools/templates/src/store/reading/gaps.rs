@@ -136,21 +136,11 @@ impl Reading<'_> {
     /// Whether one of the keys in a span has been deleted from v3, so that v2 has only its old copy.
     async fn v3_had_any(&self, span: &Subtree) -> Result<bool, ReadError> {
         let v3 = &self.store.v3;
-        let had = async |key: &[u8], is_prefix| {
-            let had = discovery::v3_had(&v3.client, key, is_prefix).await;
-            had.map_err(|error| v3.failure(span, &error))
-        };
-
-        // Usually one query shows that v3 never had a key there.
-        if self.found.revision == 0 || !had(span.key.as_bytes(), true).await? {
+        if self.found.revision == 0 {
             return Ok(false);
         }
-        for (key, _) in self.found.inside(span) {
-            if had(key, false).await? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let keys = self.found.inside(span).map(|(key, _)| key.clone()).collect();
+        discovery::v3_had(&v3.client, keys).await.map_err(|error| v3.failure(span, &error))
     }
 
     /// In confd, a missing v2 key is an error. That rule applies if v2 is the chosen store.
