@@ -12,4 +12,5 @@ export function checkComplete(text: string): void {
   const lines = text.split(/[\r\n]/).map((line) => line.trimEnd());
   const count = (wanted: string) => lines.filter((line) => line === wanted).length;
   if (count(CLOSING) < count(OPENING)) throw new Refusal("unfinished", { line: CLOSING });
+  if (count(OPENING) < count(CLOSING)) throw new Refusal("unfinished", { line: OPENING });
 }

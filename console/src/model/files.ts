@@ -112,9 +112,14 @@ function addDocument(content: unknown, add: Add): void {
 
 /** Whether this is a response of the v2 API, or a directory from one. */
 function isV2Listing(content: Record<string, unknown>): boolean {
-  const { node, nodes } = content;
-  const hasNode = isObject(node) && ("dir" in node || "modifiedIndex" in node);
-  return ("action" in content && hasNode) || ("dir" in content && Array.isArray(nodes));
+  const hasIndex = (node: unknown) => isObject(node) && "modifiedIndex" in node;
+  const isNode = (node: unknown) => {
+    if (!isObject(node)) return false;
+    const isDir = String(node.dir) === "true";
+    if (Array.isArray(node.nodes)) return isDir || node.nodes.some(hasIndex);
+    return "key" in node && (isDir || hasIndex(node));
+  };
+  return isNode(content) || isNode(content.node);
 }
 
 /** The values in a file of SOPS are ciphertext, which would replace the passwords. */

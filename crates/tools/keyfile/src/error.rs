@@ -46,8 +46,8 @@ pub enum Problem {
     SeveralDocuments,
     /// The file begins as an export, but lacks the last line of one.
     #[error(
-        "the export is cut off, because the line \"{CLOSING}\" is missing; copy or export it \
-         again, or restore that line if you removed it"
+        "the export is cut off, because its first line or \"{CLOSING}\" is missing; copy or \
+         export it again, or, if you removed one of these comments, remove the other too"
     )]
     Unfinished,
     /// The file has the metadata of SOPS.
@@ -138,8 +138,8 @@ pub enum Problem {
     SpecialFile,
     /// A symbolic link leads to something that the user has not named.
     #[error(
-        "a symbolic link leads out of the sources, or into .git; remove it, or name the \
-         directory of its target with --link-root"
+        "a symbolic link leads out of the sources, or to a hidden name; remove it, or name its \
+         target with --link-root"
     )]
     EscapingLink,
     /// The kubelet has replaced the files of a ConfigMap or Secret.

@@ -115,7 +115,7 @@ impl Export {
     }
 }
 
-/// Fails if a file has the first line of an export without the last one. Both may be anywhere,
+/// Fails if a file has only one of the first and the last line of an export. Both may be anywhere,
 /// because people add lines before and after them, and join files.
 pub(crate) fn check_complete(text: &str) -> Result<(), Error> {
     let numbers_of = |wanted: &'static str| {
@@ -123,13 +123,9 @@ pub(crate) fn check_complete(text: &str) -> Result<(), Error> {
         lines.filter(move |(line, _)| line.trim_end() == wanted).map(|(_, number)| number)
     };
 
-    let openings: Vec<usize> = numbers_of(OPENING).collect();
-    match openings.last() {
-        Some(&line) if numbers_of(CLOSING).count() < openings.len() => {
-            Err(Problem::Unfinished.at(Position { line, column: 1 }))
-        }
-        _ => Ok(()),
-    }
+    let [openings, closings] = [OPENING, CLOSING].map(|line| Vec::from_iter(numbers_of(line)));
+    let unmatched = openings.get(closings.len()).or(closings.get(openings.len()));
+    unmatched.map_or(Ok(()), |&line| Err(Problem::Unfinished.at(Position { line, column: 1 })))
 }
 
 /// Returns a YAML scalar with as little punctuation as is safe.

@@ -34,6 +34,9 @@ impl Contents {
         let later_tree = Tree::take(&mut later);
         let is_overlapping = tree.make_room(&later_tree);
 
+        // A skipped file may override an earlier value, which then must not be written either.
+        tree.entries.retain(|key, _| !later.skipped.contains(key));
+
         tree.entries.extend(later_tree.entries);
         tree.containers.extend(later_tree.containers);
         tree.mark_empty_maps();

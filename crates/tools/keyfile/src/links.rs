@@ -1,6 +1,7 @@
 //! Decides where symbolic links may lead. Whoever can add a link to a checkout must not be able to
 //! make a job print or store the other files of its machine.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -12,6 +13,8 @@ const SYSTEM_DIRECTORIES: [&str; 3] = ["/dev", "/etc", "/var"];
 const PROCESSES: &str = "/proc";
 /// Git keeps credentials in this directory.
 pub(crate) const GIT: &str = ".git";
+/// git-sync keeps its checkouts in this directory.
+const WORKTREES: &[u8] = b".worktrees";
 
 /// The files and directories to which links may lead.
 #[derive(Clone, Debug, Default)]
@@ -68,8 +71,18 @@ impl Roots {
     }
 }
 
+/// Hidden names do not count as being within a root, because jobs keep credentials beside their
+/// checkout in files such as `.git/config` and `.env`.
 fn is_within(target: &Path, root: &Path) -> bool {
+    let Ok(rest) = target.strip_prefix(root) else { return false };
+    let names = || rest.iter().map(OsStr::as_encoded_bytes);
+
     // Some file systems ignore case.
-    let avoids_git = |rest: &Path| !rest.iter().any(|name| name.eq_ignore_ascii_case(GIT));
-    target.strip_prefix(root).is_ok_and(avoids_git)
+    if names().any(|name| name.eq_ignore_ascii_case(GIT.as_bytes())) {
+        return false;
+    }
+
+    // The kubelet's directories begin with two dots, and hold only the files of their volume.
+    let mut outside_volume = names().take_while(|name| !name.starts_with(b".."));
+    outside_volume.all(|name| !name.starts_with(b".") || name == WORKTREES)
 }

@@ -18,12 +18,16 @@ const CONSUL_LOCK_FLAGS: [&str; 2] = ["3304740253564472344", "162103134210973567
 /// Whether a document is a response of the v2 API, or a directory from one. Such a listing lacks
 /// hidden names, and does not show whether it was recursive, so it cannot stand for the keys.
 pub(crate) fn is_v2(document: &Node) -> bool {
-    let is_node = |node: &Node| node.field("dir").or(node.field("modifiedIndex")).is_some();
-    let is_response =
-        document.field("node").is_some_and(is_node) && document.field("action").is_some();
+    let has_index = |node: &Node| node.field("modifiedIndex").is_some();
+    let is_node = |node: &Node| {
+        let is_dir = node.field("dir").and_then(Node::text) == Some("true");
+        match node.field("nodes").map(|nodes| &nodes.content) {
+            Some(Content::List(nodes)) => is_dir || nodes.iter().any(|child| has_index(child)),
+            _ => node.field("key").is_some() && (is_dir || has_index(node)),
+        }
+    };
 
-    let is_list = |node: &Node| matches!(node.content, Content::List(_));
-    is_response || (document.field("nodes").is_some_and(is_list) && document.field("dir").is_some())
+    is_node(document) || document.field("node").is_some_and(is_node)
 }
 
 /// Whether a document is the output of `get -w json`, and not settings with a field `header`.

@@ -17,6 +17,6 @@ pub(crate) fn is_encrypted_file(bytes: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(bytes) else { return false };
     text.match_indices(CIPHERTEXT).any(|(offset, _)| {
         let before = text[..offset].trim_end_matches([' ', '"', '\'', ':', '=']);
-        before.ends_with("mac")
+        before.strip_suffix("mac").is_some_and(|rest| !rest.ends_with(char::is_alphanumeric))
     }) && text.contains("sops")
 }

@@ -67,7 +67,10 @@ pub(super) fn check_plan(
     puts: &[Step],
     deletes: &[Step],
 ) -> Result<(), Stop> {
-    let touched = deletes.len() + puts.iter().filter(|put| put.seen != 0).count();
+    // A value from a later source is meant as an override, so a new source beside it is harmless.
+    let is_override = |put: &Step| wanted.layers[1..].iter().any(|layer| layer.has(&put.key));
+    let changes = puts.iter().filter(|put| put.seen != 0 && !is_override(put));
+    let touched = deletes.len() + changes.count();
     if touched == 0 || call.flags.is("allow-unrelated") {
         return Ok(());
     }
@@ -87,6 +90,6 @@ pub(super) fn check_plan(
         count_keys(touched)
     );
     let remedy =
-        "check the prefix, and that the source is not an error page; or add --allow-unrelated";
+        "check the prefix, and that the source is not an error page; or add --allow-unrelated once";
     Err(layer.invalid(&Location::Whole, text).with_hint(remedy))
 }

@@ -152,7 +152,7 @@ impl Layer {
     }
 
     /// Whether the source has this key, or something in this directory of v2.
-    fn has(&self, key: &[u8]) -> bool {
+    pub(super) fn has(&self, key: &[u8]) -> bool {
         let next = self.keys.get(self.keys.partition_point(|own| own[..] < *key));
         next.is_some_and(|next| next == key || (key.ends_with(b"/") && next.starts_with(key)))
     }

@@ -109,9 +109,12 @@ fn links_stay_in_the_directory_and_out_of_git() {
         "app/a>sub/.git",
         "app/..data>../private",
         "app/..data>.git",
+        "app/a>.aws/key",
+        "app/..data>.aws",
     ] {
         let files = ["private/key=1", "app-2/key=1", "app/.git/config=1", "app/sub/.git/config=1"];
-        let tree = Tree::new("escape", &[&files[..], &["app/.hop>../private/key", link]].concat());
+        let hidden = ["app/.hop>../private/key", "app/.aws/key=1"];
+        let tree = Tree::new("escape", &[&files[..], &hidden, &[link]].concat());
         let error = tree.read_under("app", Hidden::Skipped).unwrap_err();
         assert!(matches!(error.problem, Problem::EscapingLink), "{link}: {error:?}");
     }
@@ -121,16 +124,23 @@ fn links_stay_in_the_directory_and_out_of_git() {
 fn a_link_in_the_path_of_a_source_leads_only_below_its_own_directory() {
     let files = ["private/key=1", "repo/.git/config=1", "repo/releases/2/key=1"];
     let links = ["repo/current>releases/2", "repo/out>../private", "repo/git>.git", "repo/all>."];
-    let tree = Tree::new("arguments", &[&files[..], &links].concat());
+    let hidden = ["repo/.env=1", "repo/env>.env", "repo/.worktrees/a", "repo/sync>.worktrees/a"];
+    let tree = Tree::new("arguments", &[&files[..], &links, &hidden].concat());
     let is_allowed = |roots: &Roots, name| roots.check_path(&tree.0.join(name)).is_ok();
 
     let mut roots = Roots::default();
-    for name in ["repo/current", "repo/current/key", "repo/../private/key"] {
+    for name in ["repo/current", "repo/current/key", "repo/sync", "repo/../private/key"] {
         assert!(is_allowed(&roots, name), "{name}");
     }
-    for name in
-        ["repo/out", "repo/out/", "repo/out/.", "repo/out/key", "repo/git/config", "repo/all"]
-    {
+    for name in [
+        "repo/out",
+        "repo/out/",
+        "repo/out/.",
+        "repo/out/key",
+        "repo/git/config",
+        "repo/all",
+        "repo/env",
+    ] {
         assert!(!is_allowed(&roots, name), "{name}");
     }
 

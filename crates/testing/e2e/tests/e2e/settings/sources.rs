@@ -74,6 +74,24 @@ fn an_error_page_prunes_nothing() {
 }
 
 #[test]
+fn a_new_source_may_come_with_an_override_but_not_with_a_fall_back() {
+    let mut site = Operator::start("settings-new-layer", 1, &[]);
+    site.ok("echo 'host: dev' > base && echo 'host: prod' > prod && echo 'token: t' > secrets");
+    site.ok(
+        "etcdctl apply /app/ base --yes && etcdctl apply /app/ base prod secrets --prune --yes",
+    );
+    let page = "echo '404: Not Found' | etcdctl apply /app/ base - --yes";
+    exits(&mut site, page, 3, &["--allow-unrelated"]);
+
+    // The skipped file overrides the earlier value, so that must not be written.
+    site.ok("echo '.pw: dev' >> base; mkdir dir; printf prod | tee dir/host > dir/.pw");
+    site.ok(
+        "etcdctl apply /app/ base dir --include-hidden --yes && etcdctl apply /app/ base dir --yes",
+    );
+    assert_eq!(site.ok("etcdctl get /app/.pw --print-value-only"), "prod\n");
+}
+
+#[test]
 fn an_export_can_be_edited_but_not_cut_off() {
     let mut site = Operator::start("settings-cut-off", 1, &[]);
     site.ok(
