@@ -93,7 +93,9 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
         None => {
             let source = Source::open(&session)?;
             let left_out = history.add(&source, request.clone()).await?;
-            let mut remarks: Vec<String> = left_out.remark(&source, v2).into_iter().collect();
+            // JSON has a limit only if the user has asked for it.
+            let is_expected = is_json && matches!(left_out, LeftOut::OverLimit);
+            let mut remarks = Vec::from_iter(left_out.remark(&source, v2).filter(|_| !is_expected));
             remarks.extend(history.directory_remark(&request));
             if history.changes.is_empty() {
                 remarks.extend(why_empty(&source, request).await.map(|it| format!("hint: {it}")));
@@ -109,12 +111,13 @@ async fn list(session: Session, mut history: History) -> Result<(), Stop> {
     }
 
     remarks.extend(history.clock_warning());
-    if is_json {
-        remarks.extend(history.truncation_remark(v2));
-    }
 
     session.show(&history)?;
-    remarks.iter().for_each(|line| note(line));
+    remarks.iter().for_each(|line| cli::caveat(line));
+    if let Some(remark) = history.truncation_remark(v2, flags.is_given("from")).filter(|_| is_json)
+    {
+        note(&remark);
+    }
 
     if history.losses.is_empty() {
         return Ok(());
@@ -268,19 +271,20 @@ impl History {
     }
 
     /// Says how to read a whole value, if one is truncated.
-    fn truncation_remark(&self, is_v2: bool) -> Option<String> {
+    fn truncation_remark(&self, is_v2: bool, is_from_file: bool) -> Option<String> {
         let change = self.changes.iter().find(|change| is_truncated(change))?;
+        let start = format!("values over {} bytes have only value_start", change.value.len());
+        if is_from_file {
+            return Some(format!("{start}; export has them in full, with this --from and --rev"));
+        }
+
         let key = cli::quote(&change.key);
         let command = if is_v2 {
             format!("ETCDCTL_API=2 etcdctl watch --after-index {} {key}", change.revision - 1)
         } else {
             format!("ETCDCTL_API=3 etcdctl get --rev {} -- {key}", change.revision)
         };
-        Some(format!(
-            "values over {} bytes have only value_start; to read one in full: {}",
-            change.value.len(),
-            crate::isolated::direct(&command)
-        ))
+        Some(format!("{start}; to read one in full: {}", crate::isolated::direct(&command)))
     }
 
     fn clock_warning(&self) -> Option<String> {

@@ -40,7 +40,7 @@ pub use escape::{escape, escape_json, escape_lines, quote};
 pub use grammar::{Action, Command, Flag, Kind};
 pub use io_text::{io_text, start_text, status_text};
 pub use man::pages;
-pub use output::{Data, declare_data, hint, note, print, print_bytes};
+pub use output::{Data, caveat, declare_data, hint, note, print, print_bytes};
 pub use parse::Mistake;
 pub use password::{ask as ask_password, leave_signals, read as read_password};
 pub use program::{Program, Request, Style};

@@ -19,6 +19,8 @@ pub enum Data {
     Yaml,
     /// A syntax without comments.
     Other,
+    /// The report of a command that writes. Its notes say how to undo that, so they are all shown.
+    Report,
 }
 
 /// Declares that standard output is data, which nothing else may get into.
@@ -30,9 +32,9 @@ pub fn declare_data(data: Data) {
     DATA.get_or_init(|| data);
 }
 
-/// Whether standard output was declared to be data.
+/// Whether standard output was declared to be the data of a command that only reads.
 pub(crate) fn is_data() -> bool {
-    DATA.get().is_some()
+    DATA.get().is_some_and(|data| *data != Data::Report)
 }
 
 /// Returns the syntax of the data into which standard error would get, if there is any.
@@ -71,12 +73,17 @@ pub fn print_bytes(bytes: &[u8]) -> Result<(), Stop> {
 
 /// Prints a line on standard error, with control characters escaped. Errors are ignored.
 pub fn note(line: &str) {
-    let line = escape_lines(line.as_bytes());
-    let line = match data_on_stderr() {
-        None => line,
-        Some(Data::Yaml) => format!("# {}", line.replace('\n', "\n# ")),
-        Some(Data::Other) => return,
-    };
+    if data_on_stderr() != Some(Data::Other) {
+        caveat(line);
+    }
+}
+
+/// Prints a note that says what the output lacks. It is never left out, even if it gets into data.
+pub fn caveat(line: &str) {
+    let mut line = escape_lines(line.as_bytes());
+    if data_on_stderr() == Some(Data::Yaml) {
+        line = format!("# {}", line.replace('\n', "\n# "));
+    }
 
     // A closed standard error must not make the command fail.
     let _ = writeln!(std::io::stderr(), "{line}");

@@ -10,15 +10,13 @@ const READERS: &str =
 /// Keeps progress and notes out of the output of a command, if that output is data.
 pub fn protect_data(call: &Call) {
     let Some(command) = call.path.last() else { return };
-    if !READERS.split(' ').any(|name| name == command.name) {
-        return;
-    }
-
     let data = match (command.name, call.globals.string("write-out").as_str()) {
         (_, "yaml") | ("export", "simple") => Data::Yaml,
         (_, "json" | "fields" | "protobuf") => Data::Other,
         _ if call.name() == "get" && call.flags.is("print-value-only") => Data::Other,
         _ => return,
     };
-    cli::declare_data(data);
+
+    let is_reader = READERS.split(' ').any(|name| name == command.name);
+    cli::declare_data(if is_reader { data } else { Data::Report });
 }

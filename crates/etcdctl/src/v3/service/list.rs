@@ -134,7 +134,7 @@ fn list(call: &Call) -> Result<(), Stop> {
 }
 
 fn note_unread_v2(cause: &str) {
-    cli::note(&format!("Warning: v2 keys were not looked at: {cause}"));
+    cli::caveat(&format!("Warning: v2 keys were not looked at: {cause}"));
     cli::hint(
         "registrator writes to v2; use a member that serves v2, and root or a user whom both APIs admit",
     );
@@ -148,7 +148,7 @@ async fn note_records_in_v2(session: &Session, layout: &Layout, service: &str) {
 
     let key = layout.key_of(service);
     if matches!(session.client.v2_keys_exist(&key).await, Ok(Some(true))) {
-        cli::note(&format!("Warning: the v2 keys under {key} were not looked at"));
+        cli::caveat(&format!("Warning: the v2 keys under {key} were not looked at"));
         cli::hint("DNS and `service` read these records from v3; `etcdutl v2-to-v3` copies them");
     }
 }

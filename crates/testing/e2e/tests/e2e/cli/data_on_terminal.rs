@@ -67,4 +67,9 @@ fn only_readers_with_data_as_output_omit_their_notes() {
     assert_eq!(show("get /k --print-value-only"), "2\r\n");
     assert!(show("history /k --limit 1").contains("there may be older changes"));
     assert!(show("put /k 3 -w json").contains("ETCDCTL_MISSPELT"));
+    assert!(!show("revert /k --to-revision 2 --yes -w json").contains(" % "));
+
+    // What a result lacks is said in any case.
+    show("compaction 3");
+    assert!(show("history /k -w json").contains("are compacted"));
 }
