@@ -54,7 +54,12 @@ pub(crate) fn skip(args: &[OsString]) -> &[OsString] {
 /// equivalent is kept, so that the parser refuses it.
 pub(crate) fn translate(args: &[OsString], api: Api) -> Vec<OsString> {
     let (flags, rest) = split(args);
-    let password = flags.iter().rfind(|flag| flag.name == "password").and_then(|flag| flag.value);
+    let value_of = |name| flags.iter().rfind(|flag| flag.name == name).and_then(|flag| flag.value);
+
+    // With v3's `--user NAME`, the password may be in v3's variable too.
+    let lacks_password = value_of("user").is_some_and(|user| !user.as_bytes().contains(&b':'));
+    let stored = variable("password").filter(|_| lacks_password);
+    let password = value_of("password").or(stored.as_deref());
 
     let mut translated = Vec::new();
     for &Given { name, value } in &flags {

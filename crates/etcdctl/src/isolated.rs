@@ -112,5 +112,10 @@ pub(crate) fn direct(hint: &str) -> String {
         }
         _ => text.to_owned(),
     };
-    hint.split('`').map(directed).collect::<Vec<_>>().join("`")
+
+    // A whole command may have backticks in its keys.
+    match directed(hint) {
+        unchanged if unchanged == hint => Vec::from_iter(hint.split('`').map(directed)).join("`"),
+        command => command,
+    }
 }

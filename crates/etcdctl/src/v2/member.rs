@@ -112,9 +112,10 @@ async fn remove(call: &Call) -> Result<(), Stop> {
 /// A hint with the command that removes the member by its ID, for a user who has typed its name.
 fn hint(member: &Member) -> String {
     let Member { id, name, .. } = member;
+    let command = crate::isolated::direct(&format!("etcdctl member remove {id}"));
     format!(
-        "Found a member named {name}; if this is correct, please use its ID, eg:\n\tetcdctl member \
-         remove {id}\nFor more details, read the documentation at \
+        "Found a member named {name}; if this is correct, please use its ID, eg:\n\t{command}\n\
+         For more details, read the documentation at \
          https://github.com/etcd-io/etcd/blob/master/Documentation/runtime-configuration.md\
          #remove-a-member\n\n"
     )

@@ -22,13 +22,13 @@ pub(super) fn shows_values(call: &Call) -> bool {
 
 /// Returns whether to write what the preview has shown, which is false only for a dry run. `remedy`
 /// says how to write it later.
-pub(super) async fn to_write(call: &Call, remedy: &str) -> Result<bool, Stop> {
+pub(super) async fn to_write(call: &Call, remedy: impl FnOnce() -> String) -> Result<bool, Stop> {
     if call.flags.is("dry-run") {
         note("nothing was written");
-        hint(remedy);
+        hint(&remedy());
         return Ok(false);
     }
-    ask(call, "Write these changes?").await.map_err(|stop| stop.with_hint(remedy))?;
+    ask(call, "Write these changes?").await.map_err(|stop| stop.with_hint(&remedy()))?;
     Ok(true)
 }
 

@@ -19,7 +19,7 @@ use super::past::{self, FROM, Source};
 use super::range::{PREFIX, Range};
 use super::rerun::{self, CLUSTER_ID, Printer};
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, UNMET, failed};
-use super::writer::{Leases, Purpose, Revisions, Writer};
+use super::writer::{DIGEST, Digest, Leases, Purpose, Revisions, Writer};
 use plan::{Plan, Rules};
 use preview::Preview;
 use undo::Undo;
@@ -43,6 +43,7 @@ const FLAGS: &[Flag] = &[
     SHOW_VALUES,
     HIDE_VALUES,
     CLUSTER_ID,
+    DIGEST,
     Flag::number(
         &["looked-at"],
         "revision of an earlier preview; keys that have changed since are not written",
@@ -108,8 +109,12 @@ fn run(call: &Call) -> Result<(), Stop> {
             let text = format!(
                 "{unrestored} of the skipped keys are or were permanent, and stay unrestored"
             );
-            return Err(Stop::error(UNMET, text)
-                .with_hint("add --include-leased, or delete those whose earlier lease is gone"));
+            let remedy = if call.flags.is("include-leased") {
+                "their earlier lease is gone; delete them, or put the values that you want"
+            } else {
+                "add --include-leased, or delete those whose earlier lease is gone"
+            };
+            return Err(Stop::error(UNMET, text).with_hint(remedy));
         }
         Ok(())
     })
@@ -150,7 +155,7 @@ async fn write(
     let skip = |is_needed: bool| {
         if is_needed && !call.flags.is("skip-changed") { " --skip-changed" } else { "" }
     };
-    if !consent::to_write(call, &again("to write exactly this", skip(plan.changed > 0))).await? {
+    if !consent::to_write(call, || again("to write exactly this", skip(plan.changed > 0))).await? {
         return Ok(());
     }
 
@@ -176,6 +181,10 @@ fn check_arguments(call: &Call) -> Result<(), Stop> {
         ["to-revision", "looked-at"].iter().find(|it| flags.is_given(it) && flags.number(it) < 1)
     {
         return Err(misuse(&format!("--{name} must be at least 1")));
+    }
+
+    if flags.is_given("digest") && !flags.is_given("undo") {
+        return Err(misuse("--digest needs --undo"));
     }
 
     // An undo is limited by its revisions.
@@ -242,16 +251,10 @@ async fn look(
         return Err(stop.with_hint("check the time, or use --to-revision 1"));
     }
     let ranges = ranges(call);
-    let range = |Range { key, end }: &Range, revision| RangeRequest {
-        key: key.clone().into(),
-        range_end: end.clone().into(),
-        revision,
-        ..RangeRequest::default()
-    };
     let first = RangeRequest {
         limit: 1,
         keys_only: true,
-        ..range(&ranges[0], call.flags.number("looked-at"))
+        ..read(&ranges[0], call.flags.number("looked-at"))
     };
     let looked = match session.client.range(first.clone()).await.map_err(failed) {
         Ok(_) if first.revision > 0 => first.revision,
@@ -265,14 +268,37 @@ async fn look(
     };
     let states = States { old, looked };
     let leases = Leases::new(&session.client);
-    let keys =
-        ranges.iter().map(|it| [source.keys(range(it, old)), cluster.keys(range(it, looked))]);
     let undo = undone.map(|undone| Undo::new(&source, undone));
+    if let Some(undo) = undo.as_ref().filter(|_| call.flags.is_given("digest")) {
+        check_digest(call, undo).await?;
+    }
+
+    let keys = ranges.iter().map(|it| [source.keys(read(it, old)), cluster.keys(read(it, looked))]);
     let rules = Rules { leases, includes_leased: call.flags.is("include-leased"), undo };
     let plan = Plan::make(keys, rules, &mut |step, current, skip| preview.add(step, current, skip))
         .await?;
     preview.finish(states)?;
     Ok((plan, states))
+}
+
+/// Clusters that were started with the same flags have the same ID, but other histories.
+async fn check_digest(call: &Call, undo: &Undo<'_>) -> Result<(), Stop> {
+    let mut digest = Digest::default();
+    for range in ranges(call) {
+        undo.add_first_keys(read(&range, 0), &mut digest).await?;
+    }
+    if digest.is_in(call) {
+        return Ok(());
+    }
+
+    let text = "these revisions wrote other keys than those for which the command was printed";
+    Err(Stop::error(FAILED, text)
+        .with_hint("check the prefix, and whether the cluster was replaced or restored since"))
+}
+
+fn read(range: &Range, revision: i64) -> RangeRequest {
+    let (key, range_end) = (range.key.clone().into(), range.end.clone().into());
+    RangeRequest { key, range_end, revision, ..RangeRequest::default() }
 }
 
 fn keys(call: &Call) -> impl Iterator<Item = &[u8]> {

@@ -4,6 +4,7 @@
 //!             succeeded, the retry's comparisons fail, and its revision is looked up.
 //!             The undo names only revisions that are known to be this command's.
 
+mod digest;
 mod leases;
 mod lost;
 mod revisions;
@@ -21,6 +22,7 @@ use etch_client::response_op::Response;
 use etch_client::{Client, Error, Reason, op};
 
 use super::session::{self, FAILED, UNMET, failed};
+pub(super) use digest::{DIGEST, Digest};
 pub(super) use leases::Leases;
 pub(super) use revisions::Revisions;
 pub(super) use step::Step;
@@ -69,6 +71,8 @@ pub(super) struct Writer {
     /// The revision of the last response, or else of the plan.
     revision: i64,
     written: Revisions,
+    /// The keys of the first revision that was written.
+    first_keys: Digest,
 }
 
 impl Writer {
@@ -92,6 +96,7 @@ impl Writer {
             unsure: 0,
             revision,
             written: Revisions::default(),
+            first_keys: Digest::default(),
         }
     }
 
@@ -126,7 +131,8 @@ impl Writer {
         }
         let is_complete = self.open.is_empty() && self.unsure == 0;
         let purpose = if is_complete { "to undo" } else { "to undo the confirmed writes" };
-        hint(&format!("{purpose}: {}", undo_line(&self.written.undo_flags())));
+        let flags = self.written.undo_flags() + &self.first_keys.flag();
+        hint(&format!("{purpose}: {}", undo_line(&flags)));
     }
 
     /// Looks for the open request in the history, and returns whether it was executed.
@@ -140,6 +146,10 @@ impl Writer {
 
     /// Records that the open request has made a revision.
     fn count_written(&mut self, revision: i64) {
+        if self.written.last().is_none() {
+            self.open.iter().for_each(|step| self.first_keys.add(&step.key));
+        }
+
         self.done += self.open.len() as u64;
         self.open.clear();
         self.revision = revision;

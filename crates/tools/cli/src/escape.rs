@@ -40,7 +40,8 @@ pub fn escape_json(json: String) -> String {
 pub fn quote(bytes: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:=,+@%".contains(byte);
     let text = escape(bytes);
-    if !bytes.is_empty() && bytes.iter().all(is_plain) {
+    // zsh replaces `=name` by the path of that program.
+    if bytes.first().is_some_and(|first| *first != b'=') && bytes.iter().all(is_plain) {
         text
     } else if text.as_bytes() == bytes {
         format!("'{}'", text.replace('\'', r"'\''"))

@@ -32,7 +32,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     let (requests, clients) = SIZES[size(&call.flags.string("load"))?];
     session::run(call, async |session: Session| {
         let prefix = session.call.flags.bytes("prefix");
-        load::require_unused(&session, &prefix, "").await?;
+        load::require_unused(&session, &prefix).await?;
         let before = memory(&session, "before").await?;
         print(&format!(
             "Start data scale check for work load [{requests} key-value pairs, {} bytes per key-value, \

@@ -65,13 +65,7 @@ impl Times {
 }
 
 /// Fails if there are keys with this prefix, because the clean-up would delete them, too.
-///
-/// `quote` is put around the command in the error message. Go's `check datascale` prints it without quotes.
-pub(super) async fn require_unused(
-    session: &Session,
-    prefix: &[u8],
-    quote: &str,
-) -> Result<(), Stop> {
+pub(super) async fn require_unused(session: &Session, prefix: &[u8]) -> Result<(), Stop> {
     let request = RangeRequest {
         key: prefix.to_vec().into(),
         range_end: prefix_end(prefix).into(),
@@ -82,11 +76,12 @@ pub(super) async fn require_unused(
     if found.kvs.is_empty() {
         return Ok(());
     }
-    let prefix = String::from_utf8_lossy(prefix);
-    let text = format!(
-        "prefix {prefix:?} has keys. Delete with {quote}etcdctl del --prefix {prefix}{quote} first"
-    );
-    Err(Stop::error(BAD_INPUT, text))
+
+    // Go's message has a command without the endpoints, which could delete keys of another cluster.
+    let text = format!("prefix {:?} has keys", String::from_utf8_lossy(prefix));
+    let delete = format!("ETCDCTL_API=3 etcdctl del --prefix -- {}", cli::quote(prefix));
+    Err(Stop::error(BAD_INPUT, text)
+        .with_hint(&format!("choose another --prefix, or delete them with `{delete}`")))
 }
 
 /// Writes all keys. Calls `progress` with the number of finished requests after each one.

@@ -43,7 +43,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let mut ended = session::interrupted()?;
         let prefix = session.call.flags.bytes("prefix");
-        load::require_unused(&session, &prefix, "'").await?;
+        load::require_unused(&session, &prefix).await?;
         let load = Load {
             prefix: prefix.clone(),
             key_bytes: 256,

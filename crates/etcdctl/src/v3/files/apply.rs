@@ -13,7 +13,7 @@ use super::{V2, count_keys, v2, v3};
 use crate::v3::consent::{self, DRY_RUN, HIDE_VALUES, SHOW_VALUES, YES};
 use crate::v3::rerun::{self, CLUSTER_ID, Printer};
 use crate::v3::session::{BAD_ARGUMENTS, FAILED, Session, UNMET};
-use crate::v3::writer::Step;
+use crate::v3::writer::{DIGEST, Digest, Step};
 
 const FLAGS: &[Flag] = &[
     Flag::new(&["prune"], Kind::Switch, "delete keys that the source does not have"),
@@ -38,6 +38,7 @@ const FLAGS: &[Flag] = &[
         "revision of an earlier preview; stops at keys that have changed since",
     ),
     CLUSTER_ID,
+    DIGEST,
     SHOW_VALUES,
     HIDE_VALUES,
     INCLUDE_HIDDEN,
@@ -133,38 +134,50 @@ impl Job<'_> {
         }
 
         // Half of a file is worse than none, so a conflict stops the other writes too.
-        if let Some(conflict) = self.conflict(plan) {
-            return if self.call.flags.is("dry-run") { Ok(false) } else { Err(conflict) };
+        if let Some((cause, remedy)) = self.conflict(plan) {
+            if !self.call.flags.is("dry-run") {
+                let text = format!("nothing was written, because {cause}");
+                return Err(Stop::error(UNMET, text).with_hint(remedy));
+            }
+            note(&format!("nothing would be written, because {cause}"));
+            return Ok(false);
         }
         if plan.puts.is_empty() && plan.deletes.is_empty() {
             note("nothing to write");
             return Ok(false);
         }
-        consent::to_write(self.call, &self.how_to_write(revision)).await
+        consent::to_write(self.call, || self.how_to_write(plan, revision)).await
     }
 
-    fn conflict(&self, plan: &Plan<'_>) -> Option<Stop> {
-        let stop = |count, cause: &str, remedy| {
-            let text = format!("nothing was written, because {cause} {}", count_keys(count));
-            Some(Stop::error(UNMET, text).with_hint(remedy))
-        };
-
+    /// Returns the cause and the remedy if the plan must not be written.
+    fn conflict(&self, plan: &Plan<'_>) -> Option<(String, &'static str)> {
+        let flags = &self.call.flags;
         if plan.leased > 0 {
-            let remedy = "remove such a key from the source, delete it, or wait until it expires";
-            stop(plan.leased, "a lease or TTL holds another value in", remedy)
-        } else if !plan.changed.is_empty() && !self.call.flags.is("skip-changed") {
-            stop(plan.changed.len(), "others have changed", "--skip-changed writes the other keys")
+            Some((
+                format!("a lease or TTL holds another value in {}", count_keys(plan.leased)),
+                "remove such a key from the source, delete it, or wait until it expires",
+            ))
+        } else if !plan.changed.is_empty() && !flags.is("skip-changed") {
+            Some((
+                format!("others have changed {}", count_keys(plan.changed.len())),
+                "--skip-changed writes the other keys",
+            ))
+        } else if flags.is_given("digest") && !plan.digest().is_in(self.call) {
+            Some((
+                "the source or the keys have changed since the preview".to_owned(),
+                "for a new preview, run the first command again",
+            ))
         } else {
             None
         }
     }
 
-    fn how_to_write(&self, revision: Option<i64>) -> String {
+    fn how_to_write(&self, plan: &Plan<'_>, revision: Option<i64>) -> String {
         let looked_at = revision.map(|revision| format!(" --looked-at {revision}"));
-        let added = format!("{} --yes", looked_at.unwrap_or_default());
+        let added = format!("{}{} --yes", looked_at.unwrap_or_default(), plan.digest().flag());
 
         // The variable in front of the command selects the API.
-        let flags = rerun::flags(self.call, &["v2"]);
+        let flags = rerun::flags(self.call, &["v2", "digest"]);
         let sources: Option<Vec<_>> =
             self.call.arguments[1..].iter().map(|it| rerun::path(it)).collect();
         let Some((flags, sources)) = flags.zip(sources) else {
@@ -201,6 +214,14 @@ impl<'a> Plan<'a> {
             expected,
             changed: Vec::new(),
         })
+    }
+
+    /// Returns the checksum of the keys and actions.
+    fn digest(&self) -> Digest {
+        let mut digest = Digest::default();
+        self.puts.iter().for_each(|put| digest.add(&put.key));
+        self.deletes.iter().for_each(|delete| digest.remove(&delete.key));
+        digest
     }
 
     fn is_unexpected(&self, difference: Difference<'_>) -> bool {
@@ -301,5 +322,5 @@ impl Report for Leftovers {
 
 /// Adds the remedy to an error that has ended the writes.
 pub(super) fn with_rerun_hint(stop: Stop) -> Stop {
-    stop.with_hint("for a new preview of what is left, run the command again, without --looked-at")
+    stop.with_hint("for a new preview of what is left, run the command again, without --looked-at and --digest")
 }

@@ -12,7 +12,7 @@ use etch_client::mvccpb::KeyValue;
 
 use super::plan::Pair;
 use crate::v3::past::Source;
-use crate::v3::writer::Revisions;
+use crate::v3::writer::{Digest, Revisions};
 
 pub(super) struct Undo<'a> {
     source: &'a Source,
@@ -28,18 +28,57 @@ impl<'a> Undo<'a> {
         Self { source, revisions, boundaries: boundaries.collect() }
     }
 
+    /// Adds the keys in a range that the first of the revisions has written.
+    pub(super) async fn add_first_keys(
+        &self,
+        range: RangeRequest,
+        digest: &mut Digest,
+    ) -> Result<(), Stop> {
+        let first = self.boundaries[0] + 1;
+        let keys_at = |revision| {
+            self.source.keys(RangeRequest { revision, keys_only: true, ..range.clone() })
+        };
+
+        // Those are the earlier keys, without the untouched ones and with the new ones.
+        let mut before = keys_at(first - 1);
+        while let Some(page) = before.next().await? {
+            page.iter().for_each(|pair| digest.add(&pair.key));
+        }
+        let mut after = keys_at(first);
+        while let Some(page) = after.next().await? {
+            for pair in page {
+                if pair.mod_revision < first {
+                    digest.remove(&pair.key);
+                } else if pair.create_revision == first {
+                    digest.add(&pair.key);
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Returns for each pair the mod revision that the undone write gave its key, which is 0 after a
     /// delete; `None` if the key was not written. The pairs are sorted, and from one range.
     pub(super) async fn written(&self, pairs: &[Pair]) -> Result<Vec<Option<i64>>, Stop> {
         let mut written = vec![None; pairs.len()];
-        let mut existing = Vec::new();
+        let (mut existing, mut newer) = (Vec::new(), Vec::new());
         for (index, pair) in pairs.iter().enumerate() {
             match pair {
                 [Some(before), _] => existing.push((index, before)),
-                [None, now] => {
-                    let created = now.as_ref().map(|now| now.create_revision);
-                    written[index] = created.filter(|created| self.revisions.contains(*created));
+                [None, Some(now)] if self.revisions.contains(now.create_revision) => {
+                    written[index] = Some(now.create_revision);
                 }
+                [None, Some(now)] => newer.push((index, now)),
+                [None, None] => {}
+            }
+        }
+
+        // Others may have deleted a key that the command had created, and then created it again.
+        if let Some(last) = self.revisions.last().filter(|_| !newer.is_empty()) {
+            let state = self.mod_revisions(&newer, last).await?;
+            for (index, now) in newer {
+                let then = state.get(&now.key).copied();
+                written[index] = then.filter(|then| self.revisions.contains(*then));
             }
         }
 

@@ -80,7 +80,7 @@ fn a_source_that_cannot_be_read_again_gets_no_command() {
         "app.yaml --prune-from <(cat app.yaml)",
     ] {
         let line = format!("bash -c 'etcdctl apply /app/ {source}'");
-        let stderr = exits(&mut site, &line, 1, &["again with --looked-at 1 --yes"]);
+        let stderr = exits(&mut site, &line, 1, &["again with --looked-at 1 --digest"]);
         assert!(!stderr.contains("etcdctl"), "{stderr}");
     }
 }
@@ -113,4 +113,49 @@ fn a_password_is_neither_printed_nor_sent_to_another_cluster() {
         let elsewhere = "ETCDCTL_ENDPOINTS=unix://other:1 ETCDCTL_USER=root:hunter2";
         site.fails(&format!("{elsewhere} {undo} --yes < /dev/null"), &["assword"]);
     }
+}
+
+#[test]
+fn a_pasted_command_writes_only_the_keys_of_its_preview() {
+    let mut site = Operator::start("settings-digest", 1, &[]);
+    site.ok("export TMPDIR=$PWD; etcdctl put /app/a 1 && etcdctl put /app/b 1 && v2 set /app/a 1");
+
+    for (api, meanwhile) in [("--v2=false", "echo 'a: 2' > app.yaml"), ("--v2", "v2 set /app/c 1")]
+    {
+        site.ok(r"printf 'a: 2\nb: 1\n' > app.yaml");
+        let preview = site.run(&format!("etcdctl apply /app/ app.yaml --prune --dry-run {api}"));
+        site.ok(meanwhile);
+        exits(&mut site, &hinted(&preview.stderr, "to write this"), 75, &["since the preview"]);
+    }
+}
+
+#[test]
+fn an_undo_notices_another_history_and_a_key_that_was_created_again() {
+    let mut site = Operator::start("settings-undo-digest", 1, &[]);
+    site.ok("etcdctl put /app/theirs 1");
+    let written = site.run(r"printf 'a: 1\nb: 1\n' | etcdctl apply /app/ - --yes");
+    let undo = format!("{} --yes", hinted(&written.stderr, "to undo"));
+
+    // As on a replaced cluster with the same ID, where that revision is somebody else's.
+    site.fails(&undo.replace("--undo 3", "--undo 2"), &["wrote other keys"]);
+
+    site.ok("etcdctl del /app/b && etcdctl put /app/b theirs");
+    exits(&mut site, &undo, 75, &["others have changed"]);
+}
+
+#[test]
+fn the_commands_in_the_messages_of_go_reach_their_cluster_too() {
+    let mut site = Operator::start("settings-go-messages", 1, &[("bcrypt-cost", "4")]);
+    let endpoints = site.cluster.endpoints().join(",");
+    site.ok("etcdctl put '/a b/k' 1");
+
+    let refused = site.fails("etcdctl check perf --prefix '/a b/'", &[&endpoints]);
+    let delete = refused.stderr.split('`').nth(1).unwrap();
+    assert_eq!(site.ok(&format!("(export ETCDCTL_ENDPOINTS=unix://none; {delete})")), "1\n");
+    site.fails("v2 member remove m0", &[&endpoints]);
+
+    site.ok("v2 user add root:pw && v2 auth enable");
+    site.ok(&format!(
+        "ETCDCTL_API=2 ETCDCTL_USERNAME=root:pw etcdctl --isolated --endpoints {endpoints} --user root user list < /dev/null"
+    ));
 }
