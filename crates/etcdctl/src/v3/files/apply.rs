@@ -86,7 +86,8 @@ fn run(call: &Call) -> Result<(), Stop> {
             Printer::for_v3(&session, &wanted.prefix).await?
         };
         let job = Job { call, session: &session, printer, wanted: &wanted, extras };
-        let plan = Plan::new(&session, earlier.as_ref().filter(|_| call.flags.is("if-unchanged")))?;
+        let expected = earlier.as_ref().filter(|_| call.flags.is("if-unchanged"));
+        let plan = Plan::new(&session, &wanted, expected)?;
         if is_v2 { v2::apply(&job, plan).await } else { v3::apply(&job, plan).await }
     })
 }
@@ -125,7 +126,7 @@ impl Job<'_> {
         ignored: usize,
     ) -> Result<bool, Stop> {
         plan.preview.finish(revision)?;
-        safeguards::check_plan(self.call, self.wanted, &plan.puts, &plan.deletes)?;
+        safeguards::check_plan(self.call, self.wanted, plan)?;
         if ignored > 0 && matches!(self.extras, Extras::Ignored) {
             note(&format!(
                 "kept {} that the source lacks; --prune deletes them",
@@ -193,8 +194,11 @@ impl Job<'_> {
 /// The writes that remove the differences, which are printed as they are added.
 pub(super) struct Plan<'a> {
     preview: Preview,
+    wanted: &'a Wanted,
     pub(super) puts: Vec<Step>,
     pub(super) deletes: Vec<Step>,
+    /// The number of puts that replace a value which none of the sources has.
+    pub(super) overwritten: usize,
     /// The number of keys that have another value and a lease.
     leased: usize,
     /// The state in which a key must be to be written.
@@ -204,12 +208,18 @@ pub(super) struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    fn new(session: &Session, expected: Option<&'a Wanted>) -> Result<Self, Stop> {
+    fn new(
+        session: &Session,
+        wanted: &'a Wanted,
+        expected: Option<&'a Wanted>,
+    ) -> Result<Self, Stop> {
         let preview = Preview::new(session)?;
         Ok(Self {
             preview,
+            wanted,
             puts: Vec::new(),
             deletes: Vec::new(),
+            overwritten: 0,
             leased: 0,
             expected,
             changed: Vec::new(),
@@ -252,6 +262,9 @@ impl Report for Plan<'_> {
             return Ok(());
         }
 
+        if let Difference::Changed(stored, _) = difference {
+            self.overwritten += usize::from(!self.wanted.has_value(&stored.key, &stored.value));
+        }
         match difference.step() {
             Some(put) if put.value.is_some() => self.puts.push(put),
             Some(_) if self.deletes.len() == KEYS_MAX => {

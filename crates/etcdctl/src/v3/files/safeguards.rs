@@ -4,10 +4,10 @@
 use cli::{Call, Flag, Kind, Stop};
 use keyfile::Location;
 
+use super::apply::Plan;
 use super::count_keys;
 use super::source::{Layer, Wanted};
 use crate::v3::session::BAD_ARGUMENTS;
-use crate::v3::writer::Step;
 
 pub(super) const ALLOW_ROOT: Flag =
     Flag::new(&["allow-root"], Kind::Switch, "allow --prune with the prefix / or an empty one");
@@ -58,23 +58,17 @@ pub(super) fn check_source(call: &Call, wanted: &Wanted) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Refuses to touch stored keys while a source has nothing to do with them or with the sources
+/// Refuses to lose stored values while a source has nothing to do with them or with the sources
 /// before it. An error page such as `404: Not Found` is valid YAML. In place of a source, it would
-/// prune that source's keys, or bring back the values of an earlier one. `puts` is sorted by key.
-pub(super) fn check_plan(
-    call: &Call,
-    wanted: &Wanted,
-    puts: &[Step],
-    deletes: &[Step],
-) -> Result<(), Stop> {
-    // A value from a later source is meant as an override, so a new source beside it is harmless.
-    let is_override = |put: &Step| wanted.layers[1..].iter().any(|layer| layer.has(&put.key));
-    let changes = puts.iter().filter(|put| put.seen != 0 && !is_override(put));
-    let touched = deletes.len() + changes.count();
+/// prune that source's keys, or bring back the values of an earlier one.
+pub(super) fn check_plan(call: &Call, wanted: &Wanted, plan: &Plan<'_>) -> Result<(), Stop> {
+    let touched = plan.deletes.len() + plan.overwritten;
     if touched == 0 || call.flags.is("allow-unrelated") {
         return Ok(());
     }
 
+    // The puts are still sorted by key.
+    let puts = &plan.puts;
     let is_stored = |key: &[u8]| match puts.binary_search_by(|put| put.key[..].cmp(key)) {
         Ok(index) => puts[index].seen != 0,
         Err(_) => wanted.find(key).is_some(),

@@ -65,6 +65,8 @@ pub(super) struct Layer {
     path: PathBuf,
     /// Sorted, and with those that later sources replace.
     pub(super) keys: Vec<Bytes>,
+    /// In the order of the keys.
+    values: Vec<Bytes>,
     /// Whether it has a key, map or list in common with the sources before it.
     pub(super) is_overlapping: bool,
     pub(super) empty_directory: Option<PathBuf>,
@@ -105,7 +107,8 @@ impl Wanted {
                 read_one(call, &path, naming, &roots).map_err(|error| failed(&path, &error))?;
             remark(&contents);
 
-            let keys = contents.entries.iter().map(|entry| entry.key.clone()).collect();
+            let pairs = contents.entries.iter().map(|it| (it.key.clone(), it.value.clone()));
+            let (keys, values) = pairs.unzip();
             let empty_directory = contents.empty_directory.take();
             let is_overlapping = if layers.is_empty() {
                 all = contents;
@@ -113,7 +116,7 @@ impl Wanted {
             } else {
                 all.overlay(contents).map_err(|problem| failed(&path, &problem.into()))?
             };
-            layers.push(Layer { path, keys, is_overlapping, empty_directory });
+            layers.push(Layer { path, keys, values, is_overlapping, empty_directory });
         }
 
         let mut wanted = Self { prefix, entries: all.entries, skipped: all.skipped, layers };
@@ -126,6 +129,13 @@ impl Wanted {
     pub(super) fn find(&self, key: &[u8]) -> Option<&Entry> {
         let index = self.entries.binary_search_by(|entry| entry.key[..].cmp(key)).ok()?;
         Some(&self.entries[index])
+    }
+
+    /// Whether a source has this value for a key, even if a later source replaces it.
+    pub(super) fn has_value(&self, key: &Bytes, value: &Bytes) -> bool {
+        self.layers.iter().any(|layer| {
+            layer.keys.binary_search(key).is_ok_and(|index| layer.values[index] == value)
+        })
     }
 
     /// Whether there are entries in the v2 directory with this key.
@@ -152,7 +162,7 @@ impl Layer {
     }
 
     /// Whether the source has this key, or something in this directory of v2.
-    pub(super) fn has(&self, key: &[u8]) -> bool {
+    fn has(&self, key: &[u8]) -> bool {
         let next = self.keys.get(self.keys.partition_point(|own| own[..] < *key));
         next.is_some_and(|next| next == key || (key.ends_with(b"/") && next.starts_with(key)))
     }

@@ -83,6 +83,10 @@ fn a_new_source_may_come_with_an_override_but_not_with_a_fall_back() {
     let page = "echo '404: Not Found' | etcdctl apply /app/ base - --yes";
     exits(&mut site, page, 3, &["--allow-unrelated"]);
 
+    site.ok("echo 'token: CHANGEME' >> prod");
+    let page = "echo 'message: denied' | etcdctl apply /app/ base prod - --yes";
+    exits(&mut site, page, 3, &["--allow-unrelated"]);
+
     // The skipped file overrides the earlier value, so that must not be written.
     site.ok("echo '.pw: dev' >> base; mkdir dir; printf prod | tee dir/host > dir/.pw");
     site.ok(
