@@ -285,7 +285,7 @@ async fn look(
 async fn check_digest(call: &Call, undo: &Undo<'_>) -> Result<(), Stop> {
     let mut digest = Digest::default();
     for range in ranges(call) {
-        undo.add_first_keys(read(&range, 0), &mut digest).await?;
+        undo.add_to_digest(&read(&range, 0), &mut digest).await?;
     }
     if digest.is_in(call) {
         return Ok(());

@@ -71,8 +71,8 @@ pub(super) struct Writer {
     /// The revision of the last response, or else of the plan.
     revision: i64,
     written: Revisions,
-    /// The keys of the first revision that was written.
-    first_keys: Digest,
+    /// The steps of the first revision that was written, and those of the last, if that is another.
+    ends: [Vec<Step>; 2],
 }
 
 impl Writer {
@@ -96,7 +96,7 @@ impl Writer {
             unsure: 0,
             revision,
             written: Revisions::default(),
-            first_keys: Digest::default(),
+            ends: [Vec::new(), Vec::new()],
         }
     }
 
@@ -131,7 +131,10 @@ impl Writer {
         }
         let is_complete = self.open.is_empty() && self.unsure == 0;
         let purpose = if is_complete { "to undo" } else { "to undo the confirmed writes" };
-        let flags = self.written.undo_flags() + &self.first_keys.flag();
+
+        let mut digest = Digest::default();
+        self.ends.iter().flatten().for_each(|step| digest.add(&step.key));
+        let flags = self.written.undo_flags() + &digest.flag();
         hint(&format!("{purpose}: {}", undo_line(&flags)));
     }
 
@@ -146,12 +149,9 @@ impl Writer {
 
     /// Records that the open request has made a revision.
     fn count_written(&mut self, revision: i64) {
-        if self.written.last().is_none() {
-            self.open.iter().for_each(|step| self.first_keys.add(&step.key));
-        }
-
         self.done += self.open.len() as u64;
-        self.open.clear();
+        let is_later = self.written.last().is_some();
+        self.ends[usize::from(is_later)] = std::mem::take(&mut self.open);
         self.revision = revision;
         self.written.add(revision..=revision);
     }

@@ -28,28 +28,42 @@ impl<'a> Undo<'a> {
         Self { source, revisions, boundaries: boundaries.collect() }
     }
 
-    /// Adds the keys in a range that the first of the revisions has written.
-    pub(super) async fn add_first_keys(
+    /// Adds the keys in a range that the first and the last of the revisions have written. Checking
+    /// all revisions would read the range again for each.
+    pub(super) async fn add_to_digest(
         &self,
-        range: RangeRequest,
+        range: &RangeRequest,
         digest: &mut Digest,
     ) -> Result<(), Stop> {
         let first = self.boundaries[0] + 1;
+        self.add_keys_of(first, range, digest).await?;
+        match self.revisions.last() {
+            Some(last) if last > first => self.add_keys_of(last, range, digest).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn add_keys_of(
+        &self,
+        revision: i64,
+        range: &RangeRequest,
+        digest: &mut Digest,
+    ) -> Result<(), Stop> {
         let keys_at = |revision| {
             self.source.keys(RangeRequest { revision, keys_only: true, ..range.clone() })
         };
 
-        // Those are the earlier keys, without the untouched ones and with the new ones.
-        let mut before = keys_at(first - 1);
+        // A revision has written the earlier keys, without the untouched ones and with the new ones.
+        let mut before = keys_at(revision - 1);
         while let Some(page) = before.next().await? {
             page.iter().for_each(|pair| digest.add(&pair.key));
         }
-        let mut after = keys_at(first);
+        let mut after = keys_at(revision);
         while let Some(page) = after.next().await? {
             for pair in page {
-                if pair.mod_revision < first {
+                if pair.mod_revision < revision {
                     digest.remove(&pair.key);
-                } else if pair.create_revision == first {
+                } else if pair.create_revision == revision {
                     digest.add(&pair.key);
                 }
             }

@@ -139,6 +139,9 @@ fn an_undo_notices_another_history_and_a_key_that_was_created_again() {
     // As on a replaced cluster with the same ID, where that revision is somebody else's.
     site.fails(&undo.replace("--undo 3", "--undo 2"), &["wrote other keys"]);
 
+    site.ok("etcdctl put /app/later 1");
+    site.fails(&undo.replace("--undo 3", "--undo 3-4"), &["wrote other keys"]);
+
     site.ok("etcdctl del /app/b && etcdctl put /app/b theirs");
     exits(&mut site, &undo, 75, &["others have changed"]);
 }
