@@ -46,10 +46,10 @@ pub fn read_directory(
     let mut roots = roots.clone();
     roots.add(&root).map_err(Problem::Io)?;
 
-    let mut scan = Scan { roots, known: BTreeMap::new(), volumes: Vec::new() };
+    let mut scan = Scan { roots, hidden, known: BTreeMap::new(), volumes: Vec::new() };
     let mut collector = Collector::new(naming);
     let top = Path::new("");
-    let result = scan.folder(&root, top, hidden).and_then(|it| read(&it, top, &mut collector));
+    let result = scan.directory(&root, top, hidden).and_then(|it| read(&it, top, &mut collector));
 
     // The kubelet switches the link, and then deletes the old files one by one.
     let is_updated = |it: &&Volume| fs::read_link(&it.link).ok().as_ref() != Some(&it.version);
@@ -62,7 +62,7 @@ pub fn read_directory(
 
 /// A directory, without the content of its files. Its totals count what links repeat.
 #[derive(Default)]
-struct Folder {
+struct Directory {
     children: Vec<(OsString, Child)>,
     entries: usize,
     bytes: u64,
@@ -71,15 +71,17 @@ struct Folder {
 
 enum Child {
     File { path: PathBuf, bytes: u64 },
-    Folder(Rc<Folder>),
+    Directory(Rc<Directory>),
     Skipped,
 }
 
-impl Folder {
+impl Directory {
     fn add(&mut self, name: OsString, child: Child) -> Result<(), Problem> {
         let (entries, bytes, depth) = match &child {
             Child::File { bytes, .. } => (0, *bytes, 0),
-            Child::Folder(folder) => (folder.entries, folder.bytes, folder.depth + 1),
+            Child::Directory(directory) => {
+                (directory.entries, directory.bytes, directory.depth + 1)
+            }
             Child::Skipped => (0, 0, 0),
         };
         self.children.push((name, child));
@@ -107,39 +109,45 @@ struct Volume {
 /// Lists the directories.
 struct Scan {
     roots: Roots,
+    /// The user's choice. It alone lets links lead to hidden names, because anybody can add `..data`.
+    hidden: Hidden,
     /// Through links, a few directories can stand for billions. Each is listed only once.
-    known: BTreeMap<(PathBuf, Hidden), Rc<Folder>>,
+    known: BTreeMap<(PathBuf, Hidden), Rc<Directory>>,
     volumes: Vec<Volume>,
 }
 
 impl Scan {
     /// Lists the directory at `path`, which has no links, and whose keys begin with `name`.
-    fn folder(&mut self, path: &Path, name: &Path, hidden: Hidden) -> Result<Rc<Folder>, Error> {
+    fn directory(
+        &mut self,
+        path: &Path,
+        name: &Path,
+        hidden: Hidden,
+    ) -> Result<Rc<Directory>, Error> {
         if name.components().count() > DEPTH_MAX {
             return Err(error(name, Problem::TooDeep));
         }
         let identity = (path.to_owned(), hidden);
-        if let Some(folder) = self.known.get(&identity) {
-            return Ok(Rc::clone(folder));
+        if let Some(directory) = self.known.get(&identity) {
+            return Ok(Rc::clone(directory));
         }
 
-        let mut folder = Folder::default();
+        let mut directory = Directory::default();
         let entries = self.entries(path, name, hidden).map_err(|problem| error(name, problem))?;
         for (entry, (path, hidden)) in entries {
             let name = name.join(&entry);
-            let bytes = entry.as_encoded_bytes();
-            let is_hidden = bytes.starts_with(b".") || bytes.ends_with(b"~");
-            let child = if entry == GIT || (is_hidden && hidden == Hidden::Skipped) {
+            let is_skipped = hidden == Hidden::Skipped && is_hidden(entry.as_encoded_bytes());
+            let child = if entry == GIT || is_skipped {
                 Child::Skipped
             } else {
                 self.child(path, &name, hidden)?
             };
-            folder.add(entry, child).map_err(|problem| error(&name, problem))?;
+            directory.add(entry, child).map_err(|problem| error(&name, problem))?;
         }
 
-        let folder = Rc::new(folder);
-        self.known.insert(identity, Rc::clone(&folder));
-        Ok(folder)
+        let directory = Rc::new(directory);
+        self.known.insert(identity, Rc::clone(&directory));
+        Ok(directory)
     }
 
     /// Returns the names in a directory with their paths, sorted so that each run reports the same
@@ -161,7 +169,8 @@ impl Scan {
             let is_own_link = fs::read_link(path).is_ok_and(|target| target == own_target);
             !is_own_link && !entry.as_encoded_bytes().starts_with(b"..")
         });
-        let mut current = list(&self.roots.follow(&path.join(version))?, Hidden::Read)?;
+        let mut current =
+            list(&self.roots.follow(&path.join(version), self.hidden)?, Hidden::Read)?;
         current.extend(entries);
         Ok(current)
     }
@@ -169,12 +178,12 @@ impl Scan {
     fn child(&mut self, mut path: PathBuf, name: &Path, hidden: Hidden) -> Result<Child, Error> {
         let mut metadata = fs::symlink_metadata(&path).map_err(|cause| error(name, cause))?;
         if metadata.is_symlink() {
-            path = self.roots.follow(&path).map_err(|problem| error(name, problem))?;
+            path = self.roots.follow(&path, self.hidden).map_err(|problem| error(name, problem))?;
             metadata = fs::metadata(&path).map_err(|cause| error(name, cause))?;
         }
 
         if metadata.is_dir() {
-            return self.folder(&path, name, hidden).map(Child::Folder);
+            return self.directory(&path, name, hidden).map(Child::Directory);
         }
         // Opening a pipe could block for ever.
         if !metadata.is_file() {
@@ -184,23 +193,27 @@ impl Scan {
     }
 }
 
+pub(crate) fn is_hidden(name: &[u8]) -> bool {
+    name.starts_with(b".") || name.ends_with(b"~")
+}
+
 fn list(path: &Path, hidden: Hidden) -> io::Result<BTreeMap<OsString, (PathBuf, Hidden)>> {
     let entry = |entry: fs::DirEntry| (entry.file_name(), (entry.path(), hidden));
     fs::read_dir(path)?.map(|result| result.map(entry)).collect()
 }
 
-/// Adds the files of a folder, whose keys begin with `name`.
-fn read(folder: &Folder, name: &Path, collector: &mut Collector<'_>) -> Result<(), Error> {
+/// Adds the files of a directory, whose keys begin with `name`.
+fn read(directory: &Directory, name: &Path, collector: &mut Collector<'_>) -> Result<(), Error> {
     // A failed checkout leaves a submodule with nothing but `.git`.
-    if folder.children.iter().all(|(entry, _)| entry == GIT) && name != Path::new("") {
+    if directory.children.iter().all(|(entry, _)| entry == GIT) && name != Path::new("") {
         collector.contents.empty_directory.get_or_insert_with(|| name.to_owned());
     }
 
-    for (entry, child) in &folder.children {
+    for (entry, child) in &directory.children {
         let name = name.join(entry);
         match child {
             Child::File { path, .. } => read_file(path, name, collector)?,
-            Child::Folder(folder) => read(folder, &name, collector)?,
+            Child::Directory(directory) => read(directory, &name, collector)?,
             Child::Skipped => {
                 let bytes = name.as_os_str().as_encoded_bytes();
                 collector.skip_tree(bytes);

@@ -44,7 +44,7 @@ pub enum Problem {
          that apply"
     )]
     SeveralDocuments,
-    /// The file begins as an export, but lacks the last line of one.
+    /// The file has only one of the first and the last line of an export.
     #[error(
         "the export is cut off, because its first line or \"{CLOSING}\" is missing; copy or \
          export it again, or, if you removed one of these comments, remove the other too"

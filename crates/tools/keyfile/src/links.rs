@@ -5,7 +5,8 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::Problem;
+use crate::directory::is_hidden;
+use crate::{Hidden, Problem};
 
 /// The system's own links are directly in these directories, such as `/dev/stdin` and `/var/run`.
 const SYSTEM_DIRECTORIES: [&str; 3] = ["/dev", "/etc", "/var"];
@@ -52,8 +53,8 @@ impl Roots {
             }
 
             let target = fs::canonicalize(&link)?;
-            let is_below = target != directory && is_within(&target, &directory);
-            if !is_below && !self.contain(&target) {
+            let is_under = target != directory && is_within(&target, &directory, Hidden::Skipped);
+            if !is_under && !self.contain(&target, Hidden::Skipped) {
                 return Err(Problem::EscapingLink);
             }
         }
@@ -61,19 +62,19 @@ impl Roots {
     }
 
     /// Returns the target of a link in a directory.
-    pub(crate) fn follow(&self, link: &Path) -> Result<PathBuf, Problem> {
+    pub(crate) fn follow(&self, link: &Path, hidden: Hidden) -> Result<PathBuf, Problem> {
         let target = fs::canonicalize(link)?;
-        if self.contain(&target) { Ok(target) } else { Err(Problem::EscapingLink) }
+        if self.contain(&target, hidden) { Ok(target) } else { Err(Problem::EscapingLink) }
     }
 
-    fn contain(&self, target: &Path) -> bool {
-        self.0.iter().any(|root| is_within(target, root))
+    fn contain(&self, target: &Path, hidden: Hidden) -> bool {
+        self.0.iter().any(|root| is_within(target, root, hidden))
     }
 }
 
-/// Hidden names do not count as being within a root, because jobs keep credentials beside their
+/// Skipped names do not count as being within a root, because jobs keep credentials beside their
 /// checkout in files such as `.git/config` and `.env`.
-fn is_within(target: &Path, root: &Path) -> bool {
+fn is_within(target: &Path, root: &Path, hidden: Hidden) -> bool {
     let Ok(rest) = target.strip_prefix(root) else { return false };
     let names = || rest.iter().map(OsStr::as_encoded_bytes);
 
@@ -84,5 +85,5 @@ fn is_within(target: &Path, root: &Path) -> bool {
 
     // The kubelet's directories begin with two dots, and hold only the files of their volume.
     let mut outside_volume = names().take_while(|name| !name.starts_with(b".."));
-    outside_volume.all(|name| !name.starts_with(b".") || name == WORKTREES)
+    hidden == Hidden::Read || outside_volume.all(|name| !is_hidden(name) || name == WORKTREES)
 }

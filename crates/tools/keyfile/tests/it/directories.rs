@@ -110,18 +110,22 @@ fn links_stay_in_the_directory_and_out_of_git() {
         "app/..data>../private",
         "app/..data>.git",
         "app/a>.aws/key",
+        "app/a>token~",
         "app/..data>.aws",
     ] {
         let files = ["private/key=1", "app-2/key=1", "app/.git/config=1", "app/sub/.git/config=1"];
-        let hidden = ["app/.hop>../private/key", "app/.aws/key=1"];
+        let hidden = ["app/.hop>../private/key", "app/.aws/key=1", "app/token~=1"];
         let tree = Tree::new("escape", &[&files[..], &hidden, &[link]].concat());
         let error = tree.read_under("app", Hidden::Skipped).unwrap_err();
         assert!(matches!(error.problem, Problem::EscapingLink), "{link}: {error:?}");
     }
+
+    let tree = Tree::new("hidden-target", &[".shared/key=1", "a>.shared/key"]);
+    assert_eq!(tree.read_under("", Hidden::Read).unwrap().entries.len(), 2);
 }
 
 #[test]
-fn a_link_in_the_path_of_a_source_leads_only_below_its_own_directory() {
+fn a_link_in_the_path_of_a_source_leads_only_under_its_own_directory() {
     let files = ["private/key=1", "repo/.git/config=1", "repo/releases/2/key=1"];
     let links = ["repo/current>releases/2", "repo/out>../private", "repo/git>.git", "repo/all>."];
     let hidden = ["repo/.env=1", "repo/env>.env", "repo/.worktrees/a", "repo/sync>.worktrees/a"];
