@@ -33,8 +33,8 @@ pub(super) async fn to_write(call: &Call, remedy: impl FnOnce() -> String) -> Re
 }
 
 /// Fails unless the user agrees.
-pub(super) async fn ask(call: &Call, question: &str) -> Result<(), Stop> {
-    if call.flags.is("yes") || session::until_interrupted(session::confirm(question)).await? {
+pub(super) async fn ask(call: &Call, prompt: &str) -> Result<(), Stop> {
+    if call.flags.is("yes") || session::until_interrupted(session::confirm(prompt)).await? {
         return Ok(());
     }
     let text = "nothing was written, because it was not confirmed; --yes writes, and --dry-run only previews";

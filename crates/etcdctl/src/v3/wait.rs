@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use cli::{Call, Command, Flag, Kind, Stop, escape};
-use discovery::Judgement;
+use discovery::Finding;
 use etch_client::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use etch_client::mvccpb::KeyValue;
 use etch_client::mvccpb::event::EventType;
@@ -55,14 +55,14 @@ enum Condition {
 }
 
 impl Condition {
-    /// Judges a range by its first key, whose revisions show how long it has been unchanged.
-    fn judge(&self, pairs: &[KeyValue]) -> Judgement {
+    /// Checks a range by its first key, whose revisions show how long it has been unchanged.
+    fn check(&self, pairs: &[KeyValue]) -> Finding {
         match (self, pairs.first()) {
-            (Self::Exists, Some(_)) | (Self::Absent, None) => Judgement::Met,
-            (Self::HasValue(value), Some(pair)) if pair.value == *value => Judgement::Met,
-            (Self::HasValue(_), Some(pair)) => Judgement::UnmetSince(pair.mod_revision),
-            (Self::Absent, Some(pair)) => Judgement::UnmetSince(pair.create_revision),
-            (Self::Exists | Self::HasValue(_), None) => Judgement::Unmet,
+            (Self::Exists, Some(_)) | (Self::Absent, None) => Finding::Met,
+            (Self::HasValue(value), Some(pair)) if pair.value == *value => Finding::Met,
+            (Self::HasValue(_), Some(pair)) => Finding::UnmetSince(pair.mod_revision),
+            (Self::Absent, Some(pair)) => Finding::UnmetSince(pair.create_revision),
+            (Self::Exists | Self::HasValue(_), None) => Finding::Unmet,
         }
     }
 }
@@ -121,8 +121,8 @@ async fn time_out(session: &Session, goal: &Goal, progress: &Progress) -> Result
     let replayed = async {
         sleep(REPLAY_DELAY).await;
         let known = progress.unmet_through.borrow().unwrap_or(revision);
-        let judge = |pairs: &[KeyValue]| goal.condition.judge(pairs);
-        match discovery::was_met(&session.client, &goal.range, known, revision, judge).await {
+        let check = |pairs: &[KeyValue]| goal.condition.check(pairs);
+        match discovery::was_met(&session.client, &goal.range, known, revision, check).await {
             Ok(was_met) => was_met,
             // The watch may still succeed.
             Err(_) => std::future::pending().await,
@@ -181,7 +181,7 @@ impl Goal {
         let response = client.range(request).await.map_err(failed)?;
 
         let revision = response.header.unwrap_or_default().revision;
-        Ok(if self.condition.judge(&response.kvs) == Judgement::Met {
+        Ok(if self.condition.check(&response.kvs) == Finding::Met {
             State::Met
         } else {
             State::UnmetAt(revision)

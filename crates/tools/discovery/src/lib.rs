@@ -32,6 +32,6 @@ pub use health::{Checks, Thresholds};
 pub use listing::{Change, Follower, Listing, Overview};
 pub use outage::Symptom;
 pub use registrar::{LimitError, RefusedError, Registrar, Timing};
-pub use replay::{Judgement, was_met};
+pub use replay::{Finding, was_met};
 pub use roster::{Candidate, Notice, Roster};
 pub use which_api::{UnreadV2, V2Holds, Verdict, has_changes, is_refusal, v3_had, v3_has_keys};

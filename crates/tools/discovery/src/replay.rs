@@ -13,7 +13,7 @@ const RESPONSE_MAX_BYTES: usize = 16 << 20;
 
 /// What the keys of a range at one revision say about a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum Finding {
     /// It holds.
     Met,
     /// It does not hold.
@@ -32,7 +32,7 @@ pub async fn was_met(
     range: &RangeRequest,
     after: i64,
     mut newest: i64,
-    judge: impl Fn(&[KeyValue]) -> Judgement,
+    check: impl Fn(&[KeyValue]) -> Finding,
 ) -> Result<bool, Error> {
     let (mut reads, mut reads_max) = (1, READS_MAX);
     while newest > after {
@@ -56,10 +56,10 @@ pub async fn was_met(
             let Some(Some(response_op::Response::Range(found))) = responses.next() else {
                 return Err(Status::internal("the response to a read is missing").into());
             };
-            let (unmet_since, next_reads) = match judge(&found.kvs) {
-                Judgement::Met => return Ok(true),
-                Judgement::Unmet => (revision, reads_max),
-                Judgement::UnmetSince(since) => (since, 1),
+            let (unmet_since, next_reads) = match check(&found.kvs) {
+                Finding::Met => return Ok(true),
+                Finding::Unmet => (revision, reads_max),
+                Finding::UnmetSince(since) => (since, 1),
             };
             newest = newest.min(unmet_since - 1);
             reads = next_reads;

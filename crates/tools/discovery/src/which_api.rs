@@ -11,7 +11,7 @@ use etch_client::etcdserverpb::RangeRequest;
 use etch_client::history::ChangesRequest;
 use etch_client::{Client, Code, Error, ErrorKind, op, v2};
 
-use crate::replay::{Judgement, was_met};
+use crate::replay::{Finding, was_met};
 
 /// What v2 holds, seen from one command or one path of a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub async fn v3_had(client: &Client, keys: BTreeSet<Bytes>) -> Result<bool, Erro
     let revision = client.range(range.clone()).await?.header.unwrap_or_default().revision;
     was_met(client, &range, 1, revision, |pairs| {
         let has_one = pairs.iter().any(|pair| keys.contains(&pair.key));
-        if has_one { Judgement::Met } else { Judgement::Unmet }
+        if has_one { Finding::Met } else { Finding::Unmet }
     })
     .await
 }
@@ -111,7 +111,8 @@ pub async fn has_changes(
         if is_found || page.next.is_none() {
             return Ok(Some(is_found));
         }
-        (request.before, request.limit) = (page.next, 0);
+        request.before = page.next;
+        request.limit = 0;
     }
 }
 

@@ -43,7 +43,7 @@ fn an_export_through_a_terminal_applies_to_the_same_keys() {
 }
 
 #[test]
-fn the_question_for_the_password_does_not_become_a_key() {
+fn the_password_prompt_does_not_become_a_key() {
     let mut site = Operator::start("terminal-password", 1, &[]);
     site.ok("etcdctl put /app/a 1; echo secret > password");
     let home = site.ok("echo -n $PWD");
