@@ -57,7 +57,7 @@ async fn add(call: &Call) -> Result<(), Stop> {
     let client = call.connect().await?;
     // If the list of members cannot be read, the member is added without the warning.
     if call.in_time(client.members()).await.is_ok_and(|members| members.len() == 1) {
-        note(&lone_member::warning("ETCDCTL_API=3 etcdctl", &name, &urls));
+        note(&lone_member::warning(&name));
     }
     let added = match call.in_time(client.add_member(&urls)).await {
         Ok(added) => added,

@@ -60,7 +60,7 @@ fn add(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let is_learner = session.call.flags.is("learner");
         if !is_learner {
-            warn_if_alone(&session, &name, &urls).await;
+            warn_if_alone(&session, &name).await;
         }
         let request = MemberAddRequest { peer_urls: urls.clone(), is_learner };
         let added = session.client.member_add(request).await.map_err(failed)?;
@@ -70,11 +70,11 @@ fn add(call: &Call) -> Result<(), Stop> {
     })
 }
 
-async fn warn_if_alone(session: &Session, name: &str, urls: &[String]) {
+async fn warn_if_alone(session: &Session, name: &str) {
     let request = MemberListRequest { linearizable: false };
     let Ok(found) = session.client.member_list(request).await else { return };
     if found.members.iter().filter(|member| !member.is_learner).count() == 1 {
-        note(&lone_member::warning("etcdctl", name, urls));
+        note(&lone_member::warning(name));
     }
 }
 

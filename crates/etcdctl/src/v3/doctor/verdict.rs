@@ -81,7 +81,7 @@ impl Show for Verdict {
         for Finding { kind, severity, cause, detail, remedy, .. } in &self.cluster.findings {
             lines.extend([String::new(), format!("{severity} [{kind}]: {cause}")]);
             lines.extend((!detail.is_empty()).then(|| format!("  detail: {detail}")));
-            lines.push(format!("  remedy: {remedy}"));
+            lines.push(format!("  remedy: {}", crate::isolated::direct(remedy)));
         }
         lines.extend(self.held_back.iter().flat_map(HeldBack::lines));
         lines.extend(self.short_history.iter().flat_map(ShortHistory::lines));

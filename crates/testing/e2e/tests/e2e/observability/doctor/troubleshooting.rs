@@ -76,7 +76,7 @@ causes! {
         an_empty_data_directory => 1, ["m2 does not respond", "its log", "If its data is lost"];
     }
     "`member count is unequal`", "Use the `--initial-cluster` that [`member add`](members.md#growing) printed" {
-        a_wrong_member_list => 1, ["[not-started]", "the settings that `etcdctl member add` printed"];
+        a_wrong_member_list => 1, ["[not-started]", "--isolated --endpoints", "member add` printed"];
     }
     "`cluster ID mismatch`", "A directory belongs to another cluster, or members bootstrapped with \
                               different lists or tokens" {
@@ -98,7 +98,7 @@ causes! {
         leaders_that_stall => 1, ["[elections]"];
     }
     "The database keeps growing", "[Enable compaction](maintenance.md#compact-automatically)" {
-        a_long_history => 1, ["[quota]", "etcdctl compaction"];
+        a_long_history => 1, ["[quota]", "compaction REVISION"];
     }
     "High memory use", "Lower the [value budget](maintenance.md#memory), and list in pages" {
         a_large_list => 0, ["healthy: "];
