@@ -108,6 +108,8 @@ pub struct Policies {
     pub promotes_learners: bool,
     /// `--initial-cluster-state=auto`.
     pub is_automatic: bool,
+    /// Whether `--force-new-cluster` is set, even if this start has ignored it.
+    pub has_force_flag: bool,
     /// `--learner-serves-clients`: as a learner, this member serves all calls, and is never
     /// promoted automatically.
     pub is_standby: bool,
@@ -134,6 +136,7 @@ impl Default for Policies {
             compaction_hash_check: None,
             promotes_learners: false,
             is_automatic: false,
+            has_force_flag: false,
             is_standby: false,
             leader_priority: 0,
             records_authors: false,
@@ -185,7 +188,7 @@ pub struct Options {
     pub no_sync: bool,
     /// `--strict-reconfig-check`.
     pub strict_reconfig_check: bool,
-    /// `--force-new-cluster`.
+    /// Whether this start makes the member the only one of its cluster, for `--force-new-cluster`.
     pub force_new_cluster: bool,
     /// The version that this member reports to peers, as `major.minor.patch`. If the cluster
     /// version is higher, the member reports the cluster version instead.

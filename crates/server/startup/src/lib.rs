@@ -20,6 +20,7 @@ mod dial;
 mod dns_port;
 mod early;
 mod error;
+mod force;
 mod interim;
 mod listeners;
 mod member_options;

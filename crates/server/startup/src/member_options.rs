@@ -76,6 +76,7 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
             compaction_hash_check: config.compaction_hash_check(),
             records_authors: flags.record_authors,
             promotes_learners: flags.auto_promote,
+            has_force_flag: flags.force_new_cluster,
             is_automatic: flags.initial_cluster_state == ClusterState::Auto,
             is_standby: flags.learner_serves_clients,
             leader_priority: flags.leader_priority,

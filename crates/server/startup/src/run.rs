@@ -30,8 +30,8 @@ use crate::ports::{ClientPort, PeerPort};
 use crate::secrets::Secrets;
 use crate::serving::{Serving, V2Default, router_of};
 use crate::{
-    address, api_options, bootstrap, certificates, descriptors, dns_port, open, original, ports,
-    proxy_mode, renewal, repair, shutdown, waiting,
+    address, api_options, bootstrap, certificates, descriptors, dns_port, force, open, original,
+    ports, proxy_mode, renewal, repair, shutdown, waiting,
 };
 
 /// How long a stopping leader lets client requests finish before it transfers its leadership. Slow
@@ -103,7 +103,7 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     let peers = ports::for_peers(&mut config)?;
     let clients = ports::for_clients(&mut config)?;
     let dns = dns_port::open(&config)?;
-    let options = options_of(&config)?;
+    let mut options = options_of(&config)?;
     let Secrets { root_password, join_key, .. } = Secrets::read(&config)?;
     let network = network_of(&config, &options, peers.len())?;
     let client = Client::new(Arc::clone(&network.connector));
@@ -113,7 +113,7 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     let mut signal = pin!(shutdown::requested());
     let ports = (&*peers, &*clients);
     let opened =
-        open_checked(&config, &options, &client, automatic.as_ref(), ports, &mut signal).await;
+        open_checked(&config, &mut options, &client, automatic.as_ref(), ports, &mut signal).await;
     let (booted, initial_members) = match opened {
         Err(StartError::Bootstrap(error)) if bootstrap::v2::falls_back(&config, &error) => {
             drop((peers, dns));
@@ -169,14 +169,24 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
 /// Opens the data directory, and checks that the member may start from it.
 async fn open_checked(
     config: &Config,
-    options: &Options,
+    options: &mut Options,
     client: &Client,
     automatic: Option<&Automatic>,
     ports: (&[PeerPort], &[ClientPort]),
     signal: impl Future<Output = Signal>,
 ) -> Result<ControlFlow<Exit, (Booted, Vec<Member>)>, StartError> {
     let Some(automatic) = automatic else {
-        let opened = open::or_bootstrap(config, options, client).await?;
+        let mut signal = pin!(signal);
+        let opened = if options.force_new_cluster {
+            // This may wait for the other members, so it must not delay a stop.
+            tokio::select! {
+                opened = force::open(config, options, client, ports) => opened?,
+                signal = &mut signal => return Ok(ControlFlow::Break(Exit::Signal(signal as i32))),
+            }
+        } else {
+            force::forget(options)?;
+            open::or_bootstrap(config, options, client).await?
+        };
         return tokio::select! {
             biased;
             checked = original::hold_back_copy(config, client, &opened, ports) => checked.map(|()| ControlFlow::Continue(opened)),

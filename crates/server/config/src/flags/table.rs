@@ -268,7 +268,7 @@ flags! {
         r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
         Logging;
 
-    /// Start with the existing data as a cluster with this member only.
+    /// Start with the existing data as a cluster with this member only, unless a quorum responds.
     pub force_new_cluster: bool = "false", Unsafe;
     /// Do not sync writes to disk. A crash can lose acknowledged writes.
     pub unsafe_no_fsync: bool = "false", Unsafe;

@@ -94,7 +94,8 @@ fn a_member_forced_into_its_own_cluster_is_reported_as_critical() {
         let mut endpoints = cluster.endpoints();
         cluster.member_mut(0).kill9();
         let hidden = format!("http://{}:2390", cluster.member(0).peer().ip());
-        let spec = cluster.specs()[0].clone().set("listen-peer-urls", hidden);
+        let spec = cluster.specs()[0].clone().set("listen-peer-urls", &hidden);
+        let spec = spec.set("initial-advertise-peer-urls", hidden);
         let _alone = spec.set("force-new-cluster", "true").start();
         let kind = if program == Program::Ours { "foreign-endpoint" } else { "foreign" };
         for _ in 0..2 {

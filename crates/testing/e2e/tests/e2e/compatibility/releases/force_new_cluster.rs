@@ -1,10 +1,103 @@
-//! `--force-new-cluster` on the directories of three members of ours.
+//! `--force-new-cluster`: what it keeps, and when it is ignored.
 
 use e2e::membership::move_leader;
 use e2e::{Cluster, Etcd, Program, TIMEOUT, eventually};
+use serde_json::json;
 
 use super::contents::{self, Contents};
 use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, start_with, v2};
+
+const FORCE: (&str, &str) = ("force-new-cluster", "true");
+const IGNORED: &str = "ignoring --force-new-cluster";
+const WAITING: &str = "--force-new-cluster is still set";
+
+#[test]
+fn a_leftover_force_flag_evicts_only_members_that_are_gone() {
+    // The member waits for 15 election timeouts.
+    let options = [FORCE, ("election-timeout", "200"), ("heartbeat-interval", "20")];
+    let mut cluster = start_with("force-leftover", &[Program::Ours], &options);
+    cluster.member_mut(0).kill_and_restart();
+    let mut list = cluster.specs()[0].setting("initial-cluster").expect("a list").to_owned();
+    for number in 1..3 {
+        let (peer, spec) = cluster.describe_joiner(Program::Ours);
+        cluster.connect(number - 1).ok("cluster/member/add", json!({"peerURLs": [peer]}));
+        list += &format!(",m{number}={peer}");
+        eventually("m0 to list the member", TIMEOUT, || {
+            e2e::http::get(cluster.member(0).peer(), "/members")
+                .ok()?
+                .body
+                .contains(&peer)
+                .then_some(())
+        });
+        cluster.join(&spec.set("initial-cluster", &list)).wait_ready(TIMEOUT);
+    }
+
+    cluster.member_mut(0).kill9();
+    let other = cluster.connect(1);
+    eventually("a write without m0", TIMEOUT, || other.try_put("k", "v").ok());
+    cluster.member_mut(0).restart();
+    assert_eq!(member_count(cluster.member(0)), 3);
+    assert_eq!(cluster.connect(0).get("k"), "v");
+    cluster.member(0).wait_log(IGNORED, TIMEOUT);
+
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+    cluster.member_mut(0).restart();
+    assert_eq!(member_count(cluster.member(0)), 1);
+    assert_eq!(cluster.connect(0).get("k"), "v");
+}
+
+#[test]
+fn a_leftover_force_flag_survives_a_restart_of_the_whole_cluster() {
+    for flagged in [1, 3] {
+        let force = |number, spec: e2e::Spec| spec.set(FORCE.0, (number < flagged).to_string());
+        let mut cluster = Cluster::start_with("force-outage", &[Program::Ours; 3], force);
+        cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+
+        // The member with the flag is the first to return.
+        let first = cluster.member_mut(0);
+        *first = first.spec().spawn();
+        eventually("m0 to wait or serve", TIMEOUT, || {
+            (first.log().contains(WAITING) || first.is_healthy()).then_some(())
+        });
+        for member in &mut cluster.members_mut()[1..] {
+            *member = member.spec().spawn();
+        }
+
+        for member in cluster.members_mut() {
+            member.wait_ready(TIMEOUT);
+            assert_eq!(member_count(member), 3, "{flagged} with the flag");
+        }
+    }
+}
+
+#[test]
+fn force_new_cluster_does_not_evict_the_second_of_two_members() {
+    for other in [Program::Ours, Program::GoEtcd34, Program::GoEtcd37] {
+        let mut cluster = start_with("force-pair", &[Program::Ours, other], &[]);
+        let member = cluster.member_mut(0);
+        member.kill9();
+        *member = member.spec().clone().set_all(&[FORCE]).start();
+        assert_eq!(member_count(member), 2, "{other:?}");
+    }
+}
+
+/// A recovery does not wait, and is not held up by a survivor that cannot make a quorum.
+#[test]
+fn a_new_force_flag_takes_effect_at_once_without_a_quorum() {
+    let mut cluster = start_with("force-minority", &[Program::Ours; 4], &[]);
+    for number in [0, 2, 3] {
+        cluster.member_mut(number).kill9();
+    }
+
+    let forced = cluster.specs()[0].clone().set_all(&[FORCE]).start();
+    assert_eq!(member_count(&forced), 1);
+    assert!(!forced.log().contains(WAITING));
+}
+
+fn member_count(member: &Etcd) -> usize {
+    let list = member.connect().ok("cluster/member/list", "{}");
+    list["members"].as_array().expect("members").len()
+}
 
 #[test]
 fn force_new_cluster_keeps_the_data_of_one_surviving_member() {
