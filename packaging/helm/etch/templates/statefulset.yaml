@@ -1,15 +1,16 @@
-{{- $name := include "etch.name" . }}
-{{- $domain := include "etch.domain" . }}
 {{- $selector := include "etch.selector" . | fromYaml }}
-{{- $auth := .Values.auth }}
-{{- $archive := .Values.archive }}
-{{- $clientScheme := include "etch.scheme" $auth.client }}
-{{- $peerScheme := include "etch.scheme" $auth.peer -}}
+{{- $labels := merge (dict) $selector .Values.podLabels }}
+{{- /* The annotation restarts the members, which is when they reset the password. */}}
+{{- $annotations := merge (and .Values.auth.rbac.resetPassword (dict "etch/reset-password" "true") | default dict) (.Values.podAnnotations | default dict) }}
+{{- $spec := include "etch.memberSpec" . }}
+{{- /* The checksum tells a later upgrade which pods it would restart. */}}
+{{- $checksum := list $labels $annotations (fromYaml $spec) | toJson | sha256sum }}
+{{- include "etch.checkUpdate" (list . (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "etch.name" .)) $checksum) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "etch.metadata" (list . "") }}
 spec:
-  serviceName: {{ $name }}-headless
+  serviceName: {{ include "etch.name" . }}-headless
   replicas: {{ include "etch.podCount" . }}
   # No member is ready until all have started once.
   podManagementPolicy: Parallel
@@ -17,10 +18,30 @@ spec:
     matchLabels: {{ toJson $selector }}
   template:
     metadata:
-      labels: {{ merge (dict) $selector .Values.podLabels | toJson }}
-      {{- /* The annotation restarts the members, which is when they reset the password. */}}
-      annotations: {{ merge (and $auth.rbac.resetPassword (dict "etch/reset-password" "true") | default dict) (.Values.podAnnotations | default dict) | toJson }}
-    spec:
+      labels: {{ toJson $labels }}
+      annotations: {{ merge (dict "etch/template" $checksum) $annotations | toJson }}
+    spec: {{- $spec }}
+  {{- if .Values.persistence.enabled }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: {{ toJson .Values.persistence.accessModes }}
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ ternary "" . (eq . "-") | quote }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.persistence.size }}}
+  {{- end }}
+
+{{- define "etch.memberSpec" }}
+{{- $name := include "etch.name" . }}
+{{- $domain := include "etch.domain" . }}
+{{- $selector := include "etch.selector" . | fromYaml }}
+{{- $auth := .Values.auth }}
+{{- $archive := .Values.archive }}
+{{- $clientScheme := include "etch.scheme" $auth.client }}
+{{- $peerScheme := include "etch.scheme" $auth.peer }}
       {{- include "etch.pod" . | nindent 6 }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson . }}
@@ -187,17 +208,7 @@ spec:
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
-  {{- if not .Values.persistence.enabled }}
+        {{- if not .Values.persistence.enabled }}
         - {name: data, emptyDir: {}}
-  {{- else }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: {{ toJson .Values.persistence.accessModes }}
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ ternary "" . (eq . "-") | quote }}
         {{- end }}
-        resources:
-          requests: {storage: {{ .Values.persistence.size }}}
-  {{- end }}
+{{- end }}
