@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::{Call, Command, ElapsedTime, Flag, Stop};
-use offline::{Value, print_report, require_format};
+use offline::{CompleteFile, Value, lag_of, print_report, require_format};
 use types::Revision;
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -24,9 +24,12 @@ fn run(call: &Call) -> Result<(), Stop> {
         return Err(Stop::error(1, format!("accepts 1 arg(s), received {count}")));
     };
     require_format(call)?;
-    crate::lock::wait_until_free(call, Path::new(path))?;
+    let path = Path::new(path);
+    crate::lock::wait_until_free(call, path)?;
+
+    let file = CompleteFile::new(path, &lag_of(path)?)?;
     let reply = ElapsedTime::show("hashing")
-        .during(datadir::hash_kv(Path::new(path), Revision(call.flags.number("rev"))));
+        .during(datadir::hash_kv(file.path(), Revision(call.flags.number("rev"))));
     let reply = reply.map_err(|error| Stop::error(1, error))?;
     let value = |field, json, head, number: i64| {
         let text = number.to_string();

@@ -51,6 +51,12 @@ fn run(call: &Call) -> Result<(), Stop> {
     let mut found = Vec::new();
     for argument in &call.arguments {
         let (path, wal_dir) = source(Path::new(argument));
+
+        // A member's database file is complete only with its WAL.
+        let path = match offline::lag_of(&path)? {
+            Lag::Behind(tail) => tail.member_dir,
+            Lag::None | Lag::NoWal => path,
+        };
         found.push(Found::read(&disk, &path, wal_dir.as_deref()).map_err(failed)?);
     }
     print(&overview(&found))?;
@@ -59,7 +65,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     let urls = EndpointUrl::parse_list(&call.flags.string("initial-advertise-peer-urls"));
     let urls: Vec<String> = urls.map_err(failed)?.iter().map(ToString::to_string).collect();
 
-    let lag = Lag::of(&best.path);
+    let lag = offline::lag_of(&best.path)?;
     let recovery =
         Recovery::begin(&datadir::disk_for_copy(data_dir, &best.path), data_dir).map_err(failed)?;
     let mut bar = ProgressBar::new("copied");
@@ -79,7 +85,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     for line in doubts(best) {
         note(&line);
     }
-    offline::warn_of_lag(&best.path, lag, &offline::recover_arguments(data_dir, &call.flags));
+    offline::warn_of_missing_wal(&best.path, &lag);
     Ok(())
 }
 

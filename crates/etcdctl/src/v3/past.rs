@@ -14,8 +14,8 @@ use etch_client::history::{ChangesRequest, ChangesResponse, MomentRequest, Momen
 use etch_client::mvccpb::KeyValue;
 use etch_client::{Client, Error, RangeResponse};
 use futures_util::TryStreamExt as _;
-use offline::Scratch;
 use offline::archive::Archive;
+use offline::{CompleteFile, Scratch};
 use prost::Message as _;
 
 use super::session::{BAD_ARGUMENTS, FAILED, Session, failed};
@@ -86,10 +86,10 @@ impl Source {
         }
         let hint = "--from takes a snapshot file, file:///DIR or s3://BUCKET/PREFIX";
         let path = Path::new(session.call.flags.text("from").unwrap_or_default());
-        let lag = datadir::Lag::of(path);
-        let source = Self::of_file(path).map_err(|stop| stop.with_hint(hint))?;
-        // Raising the revision would compact the history that the caller wants to read.
-        offline::warn_of_lag(path, lag, "--data-dir recovered.etcd --bump-revision 0");
+        let lag = offline::lag_of(path)?;
+        let file = CompleteFile::new(path, &lag)?;
+        let source = Self::of_file(file.path()).map_err(|stop| stop.with_hint(hint))?;
+        offline::warn_of_missing_wal(path, &lag);
         Ok(source)
     }
 

@@ -82,6 +82,22 @@ pub enum BackupError {
         /// The checksum computed from the file's contents.
         found: [u8; 32],
     },
+    /// The length of a file is neither that of a database, nor that of a database with a checksum.
+    #[error("{} is incomplete or corrupt: no snapshot is {bytes} bytes long", path.display())]
+    WrongLength {
+        /// The file.
+        path: PathBuf,
+        /// Its length.
+        bytes: u64,
+    },
+    /// The WAL next to a member's database file cannot be read from the file's last entry on.
+    #[error("{} may lack recent writes, and its WAL cannot be read: {reason}", file.display())]
+    UnusableWal {
+        /// The database file.
+        file: PathBuf,
+        /// What is wrong with the WAL.
+        reason: Box<Self>,
+    },
     /// The requested revision is compacted or in the future.
     #[error("{}", .0.to_string().trim_start_matches("etcdserver: "))]
     Revision(EtcdError),

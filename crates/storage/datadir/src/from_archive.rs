@@ -20,14 +20,10 @@ use proto::raftpb::ConfState;
 use types::{Bucket, NodeId, Op, Term};
 use v2store::HistoryLimits;
 
-use crate::replay::Replay;
 pub use crate::replay::{Compacted, Outcome};
+use crate::replay::{Replay, STORE_LIMITS};
 use crate::rows::{REVISION_SEEN, Rows};
 use crate::{BackupError, database, defrag, snapshot_file, tree};
-
-/// Limit for the total size of the values that a replay keeps in memory. Values beyond the limit
-/// are read from the database file when they are needed.
-const VALUE_MEMORY_BYTES: usize = 16 << 20;
 
 /// How to write the file.
 #[derive(Clone, Copy, Debug)]
@@ -180,7 +176,7 @@ fn start(plan: &Plan<'_>, head: Head) -> (Settings, SnapshotBase) {
         max_learners: usize::try_from(head.max_learners).unwrap_or(usize::MAX),
         election_timeout_ms: head.election_timeout_ms,
         v2_history: HistoryLimits { events: head.v2_history_events, bytes: head.v2_history_bytes },
-        store: mvcc::Limits { memory_bytes: VALUE_MEMORY_BYTES, ..mvcc::Limits::NONE },
+        store: STORE_LIMITS,
         ..tree::settings(NodeId(0), history.cluster)
     };
     let conf_state =

@@ -35,7 +35,7 @@ pub mod v2;
 
 pub use error::{BackupError, reason_of};
 pub use inspect::{Inspection, inspect};
-pub use lag::Lag;
+pub use lag::{Lag, Tail};
 pub use owner::{disk_for_copy, disk_for_member};
 pub use past::Past;
 pub use rows::{hash_kv, is_v3_auth_on};

@@ -31,6 +31,11 @@ const BATCH_BYTES: usize = 16 << 20;
 const SWEEP_REVISIONS: i64 = 50_000;
 const SWEEP_BYTES: u64 = 1 << 30;
 
+/// Limits the total size of the values that a replay keeps in memory. Values beyond the limit are
+/// read from the database file when they are needed.
+pub(crate) const STORE_LIMITS: mvcc::Limits =
+    mvcc::Limits { memory_bytes: 16 << 20, ..mvcc::Limits::NONE };
+
 /// What a replay does with the revisions that the replayed log entries compact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compacted {

@@ -33,7 +33,7 @@ use wal::{Metadata, Wal, WalSnapshot};
 
 use crate::rows::{CONSISTENT_INDEX, REVISION_MAX, Rows, TERM};
 use crate::staging::StagedDirectory;
-use crate::{BackupError, database, disk_for_copy, tree};
+use crate::{BackupError, Tail, database, disk_for_copy, tree};
 
 /// Default for how much the revision is raised. It has to be more than the number of writes between
 /// the snapshot and the restore; etcd's guide recommends this value.
@@ -46,7 +46,7 @@ const CHUNKS_MAX: usize = 4;
 /// Length of the checksum. A database is a multiple of [`SECTOR_BYTES`] long, so a file that is 32
 /// bytes longer than such a multiple ends with a checksum.
 pub(crate) const HASH_BYTES: u64 = 32;
-const SECTOR_BYTES: u64 = 512;
+pub(crate) const SECTOR_BYTES: u64 = 512;
 
 /// Which file to restore, and where to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,6 +99,22 @@ pub fn run(
     run_on(&disk_for_copy(&options.data_dir, &options.file), options, initial_members, progress)
 }
 
+/// Like [`run`], for a member's database file that lacks the `tail` of its WAL.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with_tail(
+    options: &Options,
+    initial_members: &InitialMembers,
+    tail: &Tail,
+) -> Result<Restored, BackupError> {
+    let disk = disk_for_copy(&options.data_dir, &options.file);
+    stage(&disk, options, |paths| {
+        tail.complete_on(disk.as_ref(), &options.file, &paths.db())?;
+        make_member(&disk, paths, options, initial_members)
+    })
+}
+
 /// Like [`run`], on any disk.
 ///
 /// # Errors
@@ -109,9 +125,18 @@ pub fn run_on(
     initial_members: &InitialMembers,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
+    stage(disk, options, |paths| restore(disk, paths, options, initial_members, progress))
+}
+
+/// Lets `write` fill the new directories, which appear only if it succeeds.
+fn stage(
+    disk: &Arc<dyn Disk>,
+    options: &Options,
+    write: impl FnOnce(&Paths) -> Result<Restored, BackupError>,
+) -> Result<Restored, BackupError> {
     let staged = StagedDirectory::begin(disk, &options.data_dir, options.wal_dir.as_deref())?;
-    let restored = restore(disk, &staged.unfinished, options, initial_members, progress)
-        .and_then(|restored| staged.finish().map(|()| restored));
+    let restored =
+        write(&staged.unfinished).and_then(|restored| staged.finish().map(|()| restored));
     restored.inspect_err(|_| staged.discard())
 }
 
@@ -123,8 +148,18 @@ pub(crate) fn restore(
     initial_members: &InitialMembers,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Restored, BackupError> {
+    copy(disk.as_ref(), options, &paths.db(), progress)?;
+    make_member(disk, paths, options, initial_members)
+}
+
+/// Assigns the database in `paths` to the new cluster, and writes the member's other files.
+fn make_member(
+    disk: &Arc<dyn Disk>,
+    paths: &Paths,
+    options: &Options,
+    initial_members: &InitialMembers,
+) -> Result<Restored, BackupError> {
     let db = paths.db();
-    copy(disk.as_ref(), options, &db, progress)?;
 
     // The new log has only the entries that add the initial members. The snapshot covers them all.
     let (entries, hard_state) = new_cluster(&initial_members.members);

@@ -1,19 +1,19 @@
 //! Summarizes, checks and completes a file written by `snapshot save`, which is a database followed
 //! by its SHA-256.
 //!
-//! Source:     internals/disk-formats.md; what etcdctl 3.4.23 and etcdutl 3.5.1 print.
+//! Source:     internals/disk-formats.md; what etcdutl 3.7 prints.
 
 use std::ops::ControlFlow;
 use std::path::Path;
 
 use aws_lc_rs::digest::{self, SHA256};
-use bolt::UnlockedReader;
 use disk::{BlockFile, Disk, OpenMode};
 use osdisk::OsDisk;
 use types::{Bucket, RevKey, Revision};
 
 use crate::error::BackupError;
-use crate::restore::HASH_BYTES;
+use crate::restore::{HASH_BYTES, SECTOR_BYTES};
+use crate::rows::Rows;
 
 /// Size in bytes of one read.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -35,27 +35,24 @@ pub(crate) fn append_hash(disk: &dyn Disk, path: &Path, length: u64) -> Result<(
 
 /// Compares a file with the checksum at its end, if it has one.
 pub(crate) fn check_hash(disk: &dyn Disk, path: &Path) -> Result<(), BackupError> {
-    let read = disk.open(path, OpenMode::Read).and_then(|file| {
-        let length = file.len()?;
-        // Only the length shows whether there is a checksum. So besides a plain database, a
-        // snapshot file that has lost its end usually passes here unchecked.
-        if !crate::restore::has_hash(length) {
-            return Ok(None);
-        }
+    let unreadable = || BackupError::io("read", path);
+    let file = disk.open(path, OpenMode::Read).map_err(unreadable())?;
+    let length = file.len().map_err(unreadable())?;
 
-        let database_len = length - HASH_BYTES;
-        let mut expected = [0; 32];
-        file.read_exact_at(database_len, &mut expected)?;
-        Ok(Some((expected, hash(file.as_ref(), database_len)?)))
-    });
-
-    match read.map_err(BackupError::io("read", path))? {
-        Some((expected, found)) if expected != found => {
-            Err(BackupError::WrongHash { expected, found })
-        }
-        // The checksum matches, or the file has none.
-        _ => Ok(()),
+    // Only the length shows whether there is a checksum. A snapshot that was cut at the end of a
+    // sector looks like a plain database here; opening it shows whether pages are missing.
+    if length.is_multiple_of(SECTOR_BYTES) {
+        return Ok(());
     }
+    if !crate::restore::has_hash(length) {
+        return Err(BackupError::WrongLength { path: path.to_path_buf(), bytes: length });
+    }
+
+    let database_len = length - HASH_BYTES;
+    let mut expected = [0; 32];
+    file.read_exact_at(database_len, &mut expected).map_err(unreadable())?;
+    let found = hash(file.as_ref(), database_len).map_err(unreadable())?;
+    if found == expected { Ok(()) } else { Err(BackupError::WrongHash { expected, found }) }
 }
 
 fn hash(file: &dyn BlockFile, length: u64) -> std::io::Result<[u8; 32]> {
@@ -82,8 +79,8 @@ pub struct SnapshotSummary {
     pub hash: u32,
     /// The newest revision of the key space.
     pub revision: Revision,
-    /// Number of rows in all buckets. etcd calls this the number of keys.
-    pub rows: u64,
+    /// Number of v3 keys at the newest revision.
+    pub keys: usize,
     /// Size of the database without the checksum.
     pub bytes: u64,
 }
@@ -100,19 +97,22 @@ impl SnapshotSummary {
     /// Reads and summarizes a whole snapshot file.
     ///
     /// # Errors
-    /// Fails if the file cannot be read or is not a database. The checksum at the end of the file
-    /// is not verified.
+    /// Fails if the file cannot be read, is corrupt, or does not match its checksum. A file
+    /// without a checksum is accepted.
     pub fn read(path: &Path) -> Result<Self, BackupError> {
         Self::require_file(path)?;
-        let view = UnlockedReader::open(&OsDisk, path)?.view();
+        let rows = Rows::open(&OsDisk, path)?;
+        check_hash(&OsDisk, path)?;
+        let view = &rows.0;
+        view.check()?;
 
-        let mut summary = Self { bytes: view.len(), ..Self::default() };
+        let keys = rows.store()?.key_count();
+        let mut summary = Self { keys, bytes: view.len(), ..Self::default() };
         for bucket in view.buckets()? {
             let is_key_space = *bucket == *Bucket::Key.name();
             let mut hash = crc32c::crc32c_append(summary.hash, &bucket);
             view.scan(&bucket, b"", &mut |key, value| {
                 hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, key), value);
-                summary.rows += 1;
 
                 // The rows of the key space are ordered by revision, so the last row has the
                 // newest.

@@ -1,56 +1,72 @@
-//! The warning for commands that read a member's database file without its WAL.
+//! Gives the commands that read a member's database file the writes that are only in its WAL.
 
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use cli::{Flags, hint, note, quote};
-use datadir::Lag;
+use cli::{Stop, hint, note};
+use datadir::{BackupError, Lag, Tail};
 
-/// Prints what `file` may lack, and how to get it. `arguments` ends the suggested command.
-pub fn warn_of_lag(file: &Path, lag: Option<Lag>, arguments: &str) {
-    let file = file.display();
-    match lag {
-        None => {}
-        Some(Lag::Behind { member_dir, requests, unconfirmed }) => {
-            let noun = if requests == 1 { "request" } else { "requests" };
-            note(&format!("warning: {file} lacks the last {requests} {noun} in its member's WAL"));
-            if let Some(unconfirmed) = unconfirmed {
-                note(&format!("warning: these may have failed for their clients: {unconfirmed}"));
-            }
-            hint("recover creates a one-member cluster: run it once, then add the other members");
-            let source = quote(member_dir.as_os_str().as_bytes());
-            hint(&format!(
-                "to apply them all, stop the member and run: etcdutl recover {source} {arguments}"
-            ));
-        }
-        Some(Lag::Unreadable(error)) => {
-            note(&format!("warning: {file} may lack recent writes; cannot check its WAL: {error}"));
-            hint("etcdutl recover can get them from the data directory of another member");
-        }
-        Some(Lag::NoWal) => {
-            note(&format!(
-                "warning: {file} may lack recent writes, unless its member was stopped cleanly"
-            ));
-            hint("if you have the member's WAL, use etcdutl recover DATA_DIR[=WAL_DIR] instead");
-        }
+use crate::{Scratch, failed};
+
+/// A database file to read. If the given file lacks writes of its WAL, this is a temporary copy
+/// that has them.
+pub struct CompleteFile {
+    path: PathBuf,
+    _scratch: Option<Scratch>,
+}
+
+impl CompleteFile {
+    /// Completes `file`, whose lag [`lag_of`] has found.
+    ///
+    /// # Errors
+    /// The member's files cannot be read, or the copy cannot be written.
+    pub fn new(file: &Path, lag: &Lag) -> Result<Self, Stop> {
+        let Lag::Behind(tail) = lag else { return Ok(Self { path: file.into(), _scratch: None }) };
+
+        let scratch = Scratch::new()?;
+        let path = scratch.path("db");
+        tail.complete(file, &path).map_err(failed)?;
+        note_tail(file, tail);
+        Ok(Self { path, _scratch: Some(scratch) })
+    }
+
+    /// Returns the file to read.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 }
 
-/// Returns the arguments for `etcdutl recover` that create the member which `flags` describe, in a
-/// sibling of `data_dir`.
-#[must_use]
-pub fn recover_arguments(data_dir: &Path, flags: &Flags) -> String {
-    // Collecting the components drops a trailing slash.
-    let mut sibling = data_dir.components().collect::<PathBuf>().into_os_string();
-    sibling.push(".recovered");
-    let mut arguments = format!("--data-dir {}", quote(sibling.as_bytes()));
-    for flag in ["name", "initial-advertise-peer-urls"] {
-        if flags.is_given(flag) {
-            arguments += &format!(" --{flag} {}", quote(flags.string(flag).as_bytes()));
-        }
+/// Compares a database file with the WAL next to it.
+///
+/// # Errors
+/// The file is corrupt, or has a WAL that cannot be read.
+pub fn lag_of(file: &Path) -> Result<Lag, Stop> {
+    Lag::of(file).map_err(|error| match error {
+        BackupError::UnusableWal { .. } => failed(error)
+            .with_hint("etcdutl recover can get them from the data directory of another member")
+            .with_hint(
+                "to go on without them, copy the file to another directory and use the copy",
+            ),
+        error => failed(error),
+    })
+}
+
+/// Warns if it is unknown whether `file` has all writes of its member.
+pub fn warn_of_missing_wal(file: &Path, lag: &Lag) {
+    if matches!(lag, Lag::NoWal) {
+        let file = file.display();
+        note(&format!(
+            "warning: {file} may lack recent writes, unless its member was stopped cleanly"
+        ));
+        hint("if you have the member's WAL, use etcdutl recover DATA_DIR[=WAL_DIR] instead");
     }
-    if flags.is_given("bump-revision") {
-        arguments += &format!(" --bump-revision {}", flags.number("bump-revision"));
+}
+
+/// Says what the WAL has added to `file`.
+pub(crate) fn note_tail(file: &Path, Tail { requests, unconfirmed, .. }: &Tail) {
+    let noun = if *requests == 1 { "request" } else { "requests" };
+    note(&format!("included {requests} {noun} from the WAL next to {}", file.display()));
+    if let Some(unconfirmed) = unconfirmed {
+        note(&format!("warning: these may have failed for their clients: {unconfirmed}"));
     }
-    arguments
 }

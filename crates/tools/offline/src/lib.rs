@@ -20,7 +20,7 @@ mod status;
 pub use backup_command::back_up;
 pub use data_output::protect_data;
 pub use defrag::defragment;
-pub use lag::{recover_arguments, warn_of_lag};
+pub use lag::{CompleteFile, lag_of, warn_of_missing_wal};
 pub use manual::write_manual;
 pub use report::{FORMATS, Value, print_report, require_format};
 pub use restore::{RESTORE_FLAGS, raise_by, restore};

@@ -12,7 +12,8 @@ use datadir::Lag;
 use datadir::restore::{self, InitialMembers, Options, Restored};
 use membership::bootstrap::initial_members;
 
-use crate::{BAD_ARGUMENTS, failed, recover_arguments, warn_of_lag};
+use crate::lag::note_tail;
+use crate::{BAD_ARGUMENTS, failed, lag_of, warn_of_missing_wal};
 
 /// Flags of `snapshot restore`.
 pub const RESTORE_FLAGS: &[Flag] = &[
@@ -32,7 +33,7 @@ pub const RESTORE_FLAGS: &[Flag] = &[
     Flag::new(
         &["skip-hash-check"],
         Kind::Switch,
-        "accept a file without a checksum, such as a copy of member/snap/db",
+        "accept a file without a checksum, such as member/snap/db",
     ),
     Flag::new(
         &["bump-revision"],
@@ -69,13 +70,21 @@ pub fn restore(call: &Call) -> Result<(), Stop> {
         raise_by,
         unix_ms: cli::Clock::local().now_ms().cast_unsigned(),
     };
-    // Checked first, because a running member may commit after the file has been copied.
-    let lag = Lag::of(&options.file);
-    let mut bar = ProgressBar::new("restored");
-    let restored =
-        restore::run(&options, &initial_members, &mut |done, whole| bar.show(done, whole));
-    bar.end();
+
+    // Without the flag, the restore refuses a member's database file for its missing checksum.
+    let lag = if options.skip_hash_check { lag_of(&options.file)? } else { Lag::None };
+    let restored = if let Lag::Behind(tail) = &lag {
+        let restored = restore::run_with_tail(&options, &initial_members, tail);
+        restored.inspect(|_| note_tail(&options.file, tail))
+    } else {
+        let mut bar = ProgressBar::new("restored");
+        let restored =
+            restore::run(&options, &initial_members, &mut |done, whole| bar.show(done, whole));
+        bar.end();
+        restored
+    };
     note(&outcome(&options.data_dir, restored.map_err(failed)?));
+
     // Operators who restore several members compare these lines: all must have the same IDs.
     for member in &initial_members.members {
         let (id, name, urls) = (member.id, &member.name, member.peer_urls.join(","));
@@ -84,7 +93,7 @@ pub fn restore(call: &Call) -> Result<(), Stop> {
             initial_members.cluster_id
         ));
     }
-    warn_of_lag(&options.file, lag, &recover_arguments(&options.data_dir, flags));
+    warn_of_missing_wal(&options.file, &lag);
     Ok(())
 }
 

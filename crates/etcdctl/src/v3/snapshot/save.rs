@@ -2,24 +2,35 @@
 //!
 //! Invariants: the file gets its final name only when it is complete, checked and durable.
 
+use std::cmp::Reverse;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use aws_lc_rs::digest::{self, SHA256};
 use cli::{Call, Command, ProgressBar, Stop, io_text, note, print};
+use etch_client::etcdserverpb::{RangeRequest, StatusRequest};
 use etch_client::{Client, Error, Snapshot};
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use platform::{Advice, WriteBack};
 
 use crate::v3::session::{self, BAD_ARGUMENTS, INTERRUPTED, Session};
 
 pub(super) const COMMAND: Command =
     Command::new("save", "<file>", "save the database of a member", &[], run).with_details(
-        "The snapshot comes from the first endpoint that responds. If authentication is enabled\n\
-         in the v2 API, this needs a user with the role root, because the database also contains\n\
-         the v2 keys.",
+        "Of several endpoints, the snapshot comes from one that has all acknowledged writes, or\n\
+         without a quorum from the one with the newest data. If authentication is enabled in the\n\
+         v2 API, this needs a user with the role root, because the database also contains the v2\n\
+         keys.",
     );
+
+/// How long the members get to confirm that they are current. It covers an election.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+/// Each endpoint is asked this much later than the one before it, so that the first is preferred.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 fn run(call: &Call) -> Result<(), Stop> {
     if call.arguments.len() != 1 {
@@ -28,11 +39,15 @@ fn run(call: &Call) -> Result<(), Stop> {
     session::run(call, async |session: Session| {
         let path = Path::new(&session.call.arguments[0]);
         let client = session.client_without_timeout();
-        let fetch = save(&client, path);
+
         // Saving a large database may take long, so there is no timeout unless the user has set
         // one.
         let limit = session.call.globals.time("command-timeout");
         let limit = limit.filter(|_| session.call.globals.is_given("command-timeout"));
+
+        // The two rounds of the choice must leave time for the download.
+        let round = limit.map_or(CONFIRM_TIMEOUT, |limit| CONFIRM_TIMEOUT.min(limit / 4));
+        let fetch = async { save(&choose_member(&client, round).await, path).await };
         let saved = match limit {
             None => fetch.await,
             Some(limit) => tokio::time::timeout(limit, fetch)
@@ -45,6 +60,52 @@ fn run(call: &Call) -> Result<(), Stop> {
         }
         print(&format!("Snapshot saved at {}\n", path.display()))
     })
+}
+
+/// Returns a client for the member whose data is the newest. A member that is cut off from the
+/// others still sends snapshots, but they lack the later writes.
+async fn choose_member(client: &Client, timeout: Duration) -> Client {
+    if client.endpoints().len() == 1 {
+        return client.clone();
+    }
+    if let Some(endpoint) = current_member(client, timeout).await {
+        return client.only(&endpoint);
+    }
+
+    // A cluster without a quorum is recovered from a snapshot, so saving must still work.
+    let Some(endpoint) = newest_member(client, timeout.min(client.dial_timeout())).await else {
+        // The attempt to download reports why nobody responds.
+        return client.clone();
+    };
+    note(
+        "warning: no endpoint confirms that it has all writes; using the one with the newest data",
+    );
+    client.only(&endpoint)
+}
+
+/// Returns an endpoint that has served a linearizable read, and so has applied every write that was
+/// acknowledged before this call.
+async fn current_member(client: &Client, timeout: Duration) -> Option<String> {
+    let confirm = async |(position, endpoint): (u32, String)| {
+        tokio::time::sleep(HEAD_START * position).await;
+        let request = RangeRequest { key: "\0".into(), count_only: true, ..Default::default() };
+        client.only(&endpoint).range(request).await.ok().map(|_| endpoint)
+    };
+    let reads: FuturesUnordered<_> = (0..).zip(client.endpoints()).map(confirm).collect();
+    let mut confirmed = reads.filter_map(std::future::ready);
+    tokio::time::timeout(timeout, confirmed.next()).await.ok()?
+}
+
+/// Returns the endpoint that has applied the most entries; of equal ones, the first.
+async fn newest_member(client: &Client, timeout: Duration) -> Option<String> {
+    let client = client.with_time_limit(Some(timeout));
+    let ask = async |endpoint: String| {
+        let status = client.only(&endpoint).status(StatusRequest::default()).await.ok()?;
+        Some((status.raft_applied_index, endpoint))
+    };
+    let responses = join_all(client.endpoints().into_iter().map(ask)).await;
+    let newest = responses.into_iter().flatten().min_by_key(|(applied, _)| Reverse(*applied));
+    newest.map(|(_, endpoint)| endpoint)
 }
 
 /// Saves a snapshot. Returns the endpoint of the member that sent it.

@@ -1,7 +1,6 @@
 //! Restores from `member/snap/db` instead of a snapshot.
 
 use std::fs;
-use std::process::Command;
 
 use e2e::Program::{self, OurEtcdctl, OurEtcdutl, Ours};
 use e2e::{Cluster, Exit, Sandbox, Spec, TIMEOUT, eventually, v2};
@@ -36,18 +35,9 @@ fn stderr_of(sandbox: &Sandbox, tool: Program, command: &[&str], arguments: &[&s
     done.stderr
 }
 
-/// Runs the suggested command in a shell, and checks that the new member has all keys.
+/// Starts a member from `data_dir`, and checks that it has all keys.
 #[track_caller]
-fn follow_advice(sandbox: &Sandbox, stderr: &str, spec: &Spec, data_dir: &str) {
-    assert!(stderr.contains("lacks the last 3 requests in its member's WAL"), "{stderr}");
-    assert!(stderr.contains("recover creates a one-member cluster: run it once"), "{stderr}");
-    assert!(!stderr.contains("may have failed"), "{stderr}");
-    let advice = stderr.lines().find_map(|line| line.split_once("run: etcdutl ")).expect(stderr).1;
-    let mut shell = Command::new("sh");
-    shell.arg("-c").arg(format!("\"$0\" {advice}")).arg(OurEtcdutl.path());
-    shell.current_dir(sandbox.directory.path());
-    let done = e2e::etcdctl::run(shell, "", TIMEOUT);
-    assert!(done.exit == Exit::Code(0) && !done.stderr.contains("warning"), "{done:?}");
+fn assert_complete(sandbox: &Sandbox, spec: &Spec, data_dir: &str) {
     let data_dir = sandbox.directory.path().join(data_dir);
     let mut etcd = spec.clone().set("data-dir", data_dir.to_string_lossy()).start();
     assert_eq!(keys(&etcd).1, 3);
@@ -56,39 +46,88 @@ fn follow_advice(sandbox: &Sandbox, stderr: &str, spec: &Spec, data_dir: &str) {
 }
 
 #[test]
-fn tools_print_a_working_recovery_command_if_the_database_lags_its_wal() {
+fn a_restore_includes_the_writes_that_are_only_in_the_wal() {
     let sandbox = Sandbox::new("etcdutl-lagging-database");
     let spec = member_with_lagging_database(&sandbox);
-    let stderr = stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=a/"]);
-    follow_advice(&sandbox, &stderr, &spec, "a.recovered");
-    let stderr = stderr_of(&sandbox, OurEtcdutl, &["recover", DB], &["--data-dir=b", "--name=m"]);
-    assert!(stderr.ends_with(" --name m\n"), "{stderr}");
-    follow_advice(&sandbox, &stderr, &spec, "b.recovered");
-    let stderr = stderr_of(&sandbox, OurEtcdctl, &["history", "early"], &["--from", DB]);
-    follow_advice(&sandbox, &stderr, &spec, "recovered.etcd");
-
     let root = sandbox.directory.path();
+    let before = fs::read(root.join(DB)).unwrap();
+
+    let stderr = stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=a/"]);
+    assert_complete(&sandbox, &spec, "a");
+    assert!(stderr.contains("included 3 requests from the WAL"), "{stderr}");
+    assert!(!stderr.contains("warning"), "{stderr}");
+    stderr_of(&sandbox, OurEtcdutl, &["recover", DB], &["--data-dir=b", "--name=m"]);
+    assert_complete(&sandbox, &spec, "b");
+    assert!(fs::read(root.join(DB)).unwrap() == before, "the source has changed");
+
     fs::rename(root.join("m.etcd/member"), root.join("old member")).unwrap();
     std::os::unix::fs::symlink("old member/snap/db", root.join("link")).unwrap();
-    let stderr = stderr_of(&sandbox, OurEtcdctl, RESTORE, &["link", "--data-dir=c"]);
-    follow_advice(&sandbox, &stderr, &spec, "c.recovered");
+    stderr_of(&sandbox, OurEtcdctl, RESTORE, &["link", "--data-dir=c"]);
+    assert_complete(&sandbox, &spec, "c");
 }
 
 #[test]
-fn restore_warns_unless_the_wal_shows_that_the_database_is_complete() {
+fn reading_commands_include_the_writes_that_are_only_in_the_wal() {
+    let sandbox = Sandbox::new("etcdutl-read-lagging");
+    let spec = member_with_lagging_database(&sandbox);
+    let read = || {
+        let status = sandbox.run(OurEtcdutl, &["snapshot", "status", DB]).success();
+        [
+            status.split(", ").skip(1).take(2).collect::<Vec<_>>().join(" "),
+            sandbox.run(OurEtcdutl, &["hashkv", DB]).success(),
+            sandbox.run(OurEtcdctl, &["get", "b", "--from", DB]).success(),
+        ]
+    };
+
+    let lagging = read();
+    spec.start().terminate();
+    assert_eq!(lagging, read());
+    assert_eq!(lagging[0], "4 3", "revision and keys");
+}
+
+/// The member runs, and has taken snapshots. Its file is not older than the newest of them.
+#[cfg(feature = "real")]
+#[test]
+fn the_file_of_a_running_member_of_any_release_is_restored_completely() {
+    use Program::{GoEtcd34, GoEtcd37, GoEtcd351};
+
+    let sandbox = Sandbox::new("etcdutl-running");
+    for program in [Ours, GoEtcd34, GoEtcd351, GoEtcd37] {
+        let name = format!("{program:?}");
+        let spec = sandbox.member(program, &name).set("snapshot-count", "10");
+        let mut etcd = spec.set("backend-batch-interval", "1h").start();
+        let client = etcd.connect();
+        for number in 0..25 {
+            client.put(format!("k{number}"), "v");
+        }
+
+        let db = format!("{name}.etcd/member/snap/db");
+        let data_dir = sandbox.directory.join(format!("{name}.restored")).display().to_string();
+        stderr_of(&sandbox, OurEtcdutl, RESTORE, &[&db, "--data-dir", &data_dir]);
+        etcd.kill9();
+        let restored = sandbox.member(Ours, "restored").set("data-dir", data_dir).start();
+        assert_eq!(keys(&restored), (26 + super::RAISED_BY, 25), "{name}");
+    }
+}
+
+#[test]
+fn a_restore_fails_on_a_corrupt_wal_and_warns_of_a_missing_one() {
     let sandbox = Sandbox::new("etcdutl-complete-database");
     member_with_lagging_database(&sandbox).start().terminate();
-    let restore = |dir| stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir", dir]);
-    let stderr = restore("complete");
-    assert!(!stderr.contains("warning"), "{stderr}");
+    let restore = |file, dir| stderr_of(&sandbox, OurEtcdutl, RESTORE, &[file, "--data-dir", dir]);
+    let stderr = restore(DB, "complete");
+    assert!(!stderr.contains("WAL"), "{stderr}");
 
-    let wal = sandbox.directory.path().join("m.etcd/member/wal");
-    fs::write(wal.join("0000000000000000-0000000000000000.wal"), "corrupt").unwrap();
-    let stderr = restore("corrupt");
-    assert!(stderr.contains("may lack recent writes; cannot check its WAL"), "{stderr}");
+    let root = sandbox.directory.path();
+    let segment = root.join("m.etcd/member/wal/0000000000000000-0000000000000000.wal");
+    fs::write(segment, "corrupt").unwrap();
+    let refused = sandbox.run(OurEtcdutl, &[RESTORE, &[DB, "--data-dir=corrupt"]].concat());
+    assert_eq!(refused.exit, Exit::Code(1), "{refused:?}");
+    assert!(refused.stderr.contains("copy the file to another directory"), "{refused:?}");
+    assert!(!root.join("corrupt").exists());
 
-    fs::remove_dir_all(wal).unwrap();
-    let stderr = restore("missing");
+    fs::copy(root.join(DB), root.join("lone.db")).unwrap();
+    let stderr = restore("lone.db", "lone");
     assert!(stderr.contains("use etcdutl recover DATA_DIR[=WAL_DIR]"), "{stderr}");
 }
 
@@ -109,4 +148,10 @@ fn an_uncommitted_delete_in_the_wal_is_reported() {
         let stderr = sandbox.run(OurEtcdutl, &[RESTORE, &arguments].concat()).stderr;
         stderr.contains("may have failed for their clients: 1 DeleteRange").then_some(())
     });
+
+    // A clean stop records that the delete was never acknowledged.
+    cluster.member_mut(leader).terminate();
+    let arguments = [&*db.to_string_lossy(), "--data-dir=stopped"];
+    let stderr = stderr_of(&sandbox, OurEtcdutl, RESTORE, &arguments);
+    assert!(!stderr.contains("WAL"), "{stderr}");
 }

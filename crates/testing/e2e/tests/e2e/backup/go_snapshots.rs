@@ -50,8 +50,13 @@ fn go_and_etch_restore_each_others_snapshots() {
         let path = sandbox.directory.join(&file).display().to_string();
         let saver = Etcdctl::new(client, Api::V3, vec![etcd.client_url()]);
         let _ = saver.run(&["snapshot", "save", &path]).success();
-        let status =
-            |tool| sandbox.run(tool, &["snapshot", "status", &file, "-w", "json"]).success();
+        let status = |tool| {
+            let status = sandbox.run(tool, &["snapshot", "status", &file]).success();
+            // Before 3.6, Go's tools count rows instead of keys.
+            let mut fields: Vec<String> = status.split(", ").map(str::to_owned).collect();
+            fields.remove(2);
+            fields
+        };
         for tool in RESTORERS {
             assert_eq!(status(tool), status(Program::GoEtcdutl351), "{name} {tool:?}");
         }

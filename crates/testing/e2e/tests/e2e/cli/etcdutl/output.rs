@@ -108,13 +108,27 @@ fn output_and_exit_codes_match_the_go_tool() {
         let [ours, theirs] = [Program::OurEtcdutl, Program::GoEtcdutl351].map(|tool| {
             let done = sandbox.run(tool, &arguments);
             let _ = std::fs::remove_dir_all(path("new"));
-            (done.exit, done.stdout, said(&done.stderr))
+            (done.exit, without_key_count(&done.stdout), said(&done.stderr))
         });
         assert_eq!(ours, theirs, "{line}");
     }
     let version = sandbox.run(Program::OurEtcdutl, &["version"]).success();
     assert!(version.starts_with("etcdutl version: 3.7."), "{version}");
     assert!(version.ends_with("\nAPI version: 3.7\n"), "{version}");
+}
+
+/// Removes the number of keys from the output of `snapshot status`, in any format. etcd 3.5 counts
+/// rows instead.
+#[cfg(feature = "real")]
+fn without_key_count(stdout: &str) -> String {
+    let line = |line: &str| {
+        let mut fields: Vec<&str> = line.trim_start_matches('|').split([',', '|']).collect();
+        if fields.len() > 2 {
+            fields.remove(2);
+        }
+        fields.join(",") + "\n"
+    };
+    stdout.lines().filter(|line| !line.starts_with("\"Keys\"")).map(line).collect()
 }
 
 /// Returns only the error message in the standard error of a tool. Go's tool also prints log lines

@@ -31,10 +31,12 @@ fn go_tools_inspect_and_restore_an_etch_snapshot() {
     let mut cluster = start_with("release-restored", &[Program::Ours], &SHORT_LOG);
     let before = contents::write(cluster.member(0), "old", true);
     let file = save(&cluster, Program::GoEtcdctl34);
-    for format in ["simple", "json", "fields", "table"] {
-        let status = |tool| Etcdctl::offline(tool).ok(&["snapshot", "status", &file, "-w", format]);
-        assert_eq!(status(Program::OurEtcdctl), status(Program::GoEtcdctl34));
-    }
+    let status = |tool| {
+        let status = Etcdctl::offline(tool).ok(&["snapshot", "status", &file, "-w", "json"]);
+        // 3.4 counts rows instead of keys.
+        ["hash", "revision", "totalSize"].map(|name| e2e::v3::json::parse(&status)[name].clone())
+    };
+    assert_eq!(status(Program::OurEtcdctl), status(Program::GoEtcdctl34));
     let member = cluster.member_mut(0);
     member.kill9();
     restore(Program::GoEtcdutl351, &file, member.spec());
