@@ -41,7 +41,9 @@ fn run(call: &Call) -> Result<(), Stop> {
     if rows.is_empty() {
         return Err(archive.explain(archive::Error::Empty));
     }
-    archive.warn_of_gap();
+    for loss in archive.losses() {
+        cli::note(&format!("warning: {loss}; `etcdutl archive verify` names it"));
+    }
     if archive::tips(&archive.histories).len() != 1 {
         cli::note(
             "warning: several histories may have the newest state; `etcdutl archive choose` settles that",

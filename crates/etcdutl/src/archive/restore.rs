@@ -28,7 +28,8 @@ pub(super) const COMMAND: Command = Command::new(
 )
 .with_details(
     "Without a time, revision or index, restores the newest state. It includes keys, leases,\n\
-     users and the v2 tree.\n\
+     users and the v2 tree. If lost objects put that state out of reach, the command fails, and\n\
+     prints the flags that restore what remains.\n\
      Times: 2026-12-24T17:59:00Z, '2026-12-24 17:59' (local), 17:59, '10 minutes ago' or 2h.\n\
      Example: etcdutl archive restore s3://backups/prod --to-time '10 minutes ago' --output before.db",
 );

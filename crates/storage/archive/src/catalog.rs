@@ -327,7 +327,16 @@ impl History {
     #[must_use]
     pub fn out_of_reach(&self) -> Option<Mark> {
         let reached = self.spans().last().map_or(LogIndex(0), |span| span.end.index);
-        Some(self.end).filter(|end| end.index > reached)
+
+        // A base can be newer than all segments. Its head is written last, so a base with a head
+        // was once restorable. One without a head may only have been interrupted.
+        let finished = self.bases.iter().filter(|base| base.head.is_some());
+        let states = finished.map(|Base { id, .. }| Mark {
+            index: id.index,
+            revision: id.revision,
+            until_ms: id.unix_ms,
+        });
+        states.chain([self.end]).max_by_key(|state| state.index).filter(|it| it.index > reached)
     }
 
     /// Returns the segments with the entries after an index, up to the first gap. Each segment adds

@@ -104,21 +104,45 @@ impl Archive {
             .collect()
     }
 
-    /// Warns if the newest writes cannot be restored.
-    pub fn warn_of_gap(&self) {
-        for History { id, end, .. } in archive::broken(&self.histories) {
-            let revision = end.revision;
-            note(&format!(
-                "warning: the archive has writes up to revision {revision} that cannot be restored, because history {id} lacks an object or a base; `etcdutl archive verify` names it"
-            ));
-        }
+    /// Describes the newest writes that cannot be restored, in a line for each history.
+    #[must_use]
+    pub fn losses(&self) -> Vec<String> {
+        let describe = |history: &History| {
+            let (id, revision) = (history.id, history.out_of_reach()?.revision);
+            Some(format!(
+                "the archive has writes up to revision {revision} that cannot be restored, because history {id} lacks an object or a base"
+            ))
+        };
+        archive::broken(&self.histories).into_iter().filter_map(describe).collect()
     }
 
     /// Plans how to restore a state, and warns of anything that makes it doubtful.
     ///
     /// # Errors
-    /// The archive does not have the state, or has several candidates.
+    /// The archive does not have the state, or has several candidates. For the newest state, it
+    /// is also an error if the archive has [lost](Self::losses) later writes.
     pub fn plan(&self, target: Target) -> Result<Plan<'_>, Stop> {
+        let plan = self.plan_despite_losses(target)?;
+        let losses = if target == Target::End { self.losses() } else { Vec::new() };
+        if losses.is_empty() {
+            return Ok(plan);
+        }
+
+        let RestorableRange { history, end, .. } = plan.span;
+        Err(failed(losses.join("; "))
+            .with_hint("`etcdutl archive verify` names what is missing; if the cluster still runs, `etcdctl archive base` repairs the archive")
+            .with_hint(&format!(
+                "`etcdutl archive restore` gives what remains, up to revision {}, with these flags: --history {history} --to-index {}",
+                end.revision, end.index.0
+            )))
+    }
+
+    /// Like [`Self::plan`], but the newest state is the newest one that can still be restored.
+    /// The caller must report the [losses](Self::losses).
+    ///
+    /// # Errors
+    /// The archive does not have the state, or has several candidates.
+    pub fn plan_despite_losses(&self, target: Target) -> Result<Plan<'_>, Stop> {
         let plan =
             Plan::new(&self.reader, &self.histories, target).map_err(|it| self.explain(it))?;
         if self.histories.len() > 1 {
@@ -127,9 +151,6 @@ impl Archive {
                 plan.span.history,
                 plan.history().labels.describe()
             ));
-        }
-        if target == Target::End {
-            self.warn_of_gap();
         }
         if let count @ 1.. = plan.wrong_times {
             note(&format!(

@@ -21,6 +21,13 @@ pub(super) async fn add(
 ) -> Result<Vec<String>, Stop> {
     let since_ms = found.since.unwrap_or(0).cast_unsigned();
     let spans = spans(archive)?;
+
+    // The newest writes do not matter to a request that ends before the restorable states do.
+    let restorable_until_ms = spans.first().map_or(0, |span| span.end.until_ms);
+    if found.until.is_none_or(|until| until.cast_unsigned() > restorable_until_ms) {
+        found.losses.extend(archive.losses());
+    }
+
     let mut remarks = Vec::new();
     for (position, &span) in spans.iter().enumerate() {
         let source = match Source::restore(
@@ -72,7 +79,7 @@ pub(super) async fn add(
 
 /// Returns the spans that lead to the newest state, newest first.
 fn spans(archive: &Archive) -> Result<Vec<RestorableRange>, Stop> {
-    let plan = archive.plan(Target::End)?;
+    let plan = archive.plan_despite_losses(Target::End)?;
     let mut histories = archive::ancestors(plan.history(), &archive.histories);
     histories.push(plan.history());
     let mut spans: Vec<RestorableRange> = histories.iter().flat_map(|it| it.spans()).collect();

@@ -72,3 +72,39 @@ fn restored_v2_keys_keep_their_timestamps_and_authors() {
     site.cluster.member_mut(0).restart();
     assert_eq!(site.json(HISTORY), before);
 }
+
+#[test]
+fn the_newest_state_is_restored_whole_or_not_at_all() {
+    const LOST: &str = "up to revision 4 that cannot be restored";
+    let mut site = Operator::archiving("restored-gap", &[Program::Ours], |spec| spec);
+    site.wait_archived();
+    for value in 2..=4 {
+        site.ok(&format!("etcdctl put /k {value}"));
+        site.wait_archived();
+    }
+    site.cluster.member_mut(0).kill9();
+    site.ok("rm $dir/*/entries/*/*-3-*");
+
+    let stderr = site.fails("restore", &[LOST, "up to revision 2,"]).stderr;
+    assert_eq!(site.ok("ls"), "");
+    site.fails("etcdctl get /k --from $ARCHIVE", &[LOST]);
+    site.fails("etcdctl export / --from $ARCHIVE", &[LOST]);
+    assert!(site.fails("etcdctl history /k --from $ARCHIVE", &[LOST]).stdout.contains("/k"));
+
+    site.ok(&format!("restore {}", e2e::operator::hinted(&stderr, "with these flags")));
+    assert_eq!(site.ok("etcdctl get /k --from last.db"), "/k\n2\n");
+}
+
+#[test]
+fn a_damaged_base_that_is_ahead_of_the_segments_fails_the_restore() {
+    let mut site = Operator::archiving("restored-ahead", &[Program::Ours], |spec| spec);
+    site.wait_archived();
+    site.ok("etcdctl put /k 2 && etcdctl archive base");
+    site.cluster.member_mut(0).kill9();
+    // The member may have died before it stored the segment.
+    site.ok("rm -f $dir/*/entries/*/*-2-* $dir/*/marks/*-2-* $dir/*/bases/*-2-*/part-*");
+    site.fails("restore", &["up to revision 2 that cannot be restored"]);
+
+    // Without its head, the base was only interrupted, so the archive has lost nothing.
+    site.ok("rm $dir/*/bases/*-2-*/head-* && restore");
+}
