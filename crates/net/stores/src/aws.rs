@@ -19,7 +19,7 @@ pub(crate) use identity::Identity;
 use sources::{Machine, Sources, is_true};
 
 /// Variables that only `object_store` knows. They change the form of requests, and are passed on.
-const REQUEST_VARIABLES: [&str; 11] = [
+const REQUEST_VARIABLES: [&str; 10] = [
     "AWS_CHECKSUM_ALGORITHM",
     "AWS_IMDSV1_FALLBACK",
     "AWS_REQUEST_PAYER",
@@ -30,7 +30,6 @@ const REQUEST_VARIABLES: [&str; 11] = [
     "AWS_SSE_CUSTOMER_KEY_BASE64",
     "AWS_SSE_KMS_KEY_ID",
     "AWS_UNSIGNED_PAYLOAD",
-    "AWS_VIRTUAL_HOSTED_STYLE_REQUEST",
 ];
 
 #[derive(Clone, PartialEq, Eq)]
@@ -39,6 +38,8 @@ pub(crate) struct Settings {
     pub(crate) region: Option<String>,
     /// `None` for Amazon's server in the region.
     pub(crate) endpoint: Option<String>,
+    /// Whether requests should name the bucket in the host, and not in the path.
+    pub(crate) wants_virtual_hosts: bool,
     /// The contents of the file with additional CAs.
     pub(crate) ca_bundle: Option<String>,
     /// The values of [`REQUEST_VARIABLES`].
@@ -74,10 +75,36 @@ impl Settings {
             identity: Identity::choose(&sources)?,
             region: sources.setting(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region")?,
             endpoint: endpoint(&sources)?,
+            wants_virtual_hosts: wants_virtual_hosts(&sources)?,
             ca_bundle: ca_bundle.transpose()?,
             request_options,
         };
         settings.check_urls().map(|()| settings)
+    }
+
+    /// Returns the endpoint for `object_store`, and whether that endpoint is to be used without
+    /// the bucket's name in the path.
+    ///
+    /// With virtual hosts, `object_store` expects an endpoint to name the bucket already. The AWS
+    /// tools put the name before the host, or into the path if no valid host name would result.
+    pub(crate) fn address_of(&self, bucket: &str) -> (Option<String>, bool) {
+        let url = self.endpoint.as_deref().and_then(|endpoint| Url::parse(endpoint).ok());
+        let Some(mut url) = url.filter(|_| self.wants_virtual_hosts) else {
+            return (self.endpoint.clone(), self.wants_virtual_hosts);
+        };
+
+        let names_bucket = url.domain().is_some_and(|it| it.starts_with(&format!("{bucket}.")))
+            || url.path().trim_matches('/') == bucket;
+        if !names_bucket {
+            // A wildcard certificate covers only a name without dots.
+            let is_label = bucket.chars().all(|it| matches!(it, 'a'..='z' | '0'..='9' | '-'));
+            let host = url.domain().filter(|_| is_label).map(|domain| format!("{bucket}.{domain}"));
+            let changed = host.map(|host| url.set_host(Some(&host)));
+            if changed != Some(Ok(())) {
+                return (self.endpoint.clone(), false);
+            }
+        }
+        (Some(url.as_str().trim_end_matches('/').to_owned()), true)
     }
 
     /// `object_store` panics on a malformed URL, and only at the first request.
@@ -97,6 +124,17 @@ impl Settings {
             Identity::Machine { endpoint: Some(url) } => check_url("the metadata endpoint", url),
             _ => Ok(()),
         }
+    }
+}
+
+/// Reads the switch with the spellings that `object_store` accepts for its other switches.
+fn wants_virtual_hosts(sources: &Sources<'_>) -> Result<bool, String> {
+    const NAME: &str = "AWS_VIRTUAL_HOSTED_STYLE_REQUEST";
+    let Some(value) = sources.machine.first_variable(&[NAME])? else { return Ok(false) };
+    match value.to_lowercase().as_str() {
+        "1" | "true" | "on" | "yes" | "y" => Ok(true),
+        "0" | "false" | "off" | "no" | "n" => Ok(false),
+        _ => Err(format!("{NAME} must be true or false, not {value:?}")),
     }
 }
 

@@ -3,10 +3,12 @@
 //! Owns:       the connections to S3, and the runtime that they run on.
 //! Uses:       `object_store`; the variables and files of the AWS tools.
 //! Never:      sends a request before it is asked to; knows what an object means.
-//! Invariants: a request that makes no progress times out, and no error names a secret key.
+//! Invariants: a request that makes no progress times out, and no error names a secret key. A
+//!             listing is whole, or fails.
 //! Source:     docs/guides/backup.md.
 
 mod aws;
+mod replies;
 mod s3;
 mod transport;
 

@@ -3,6 +3,8 @@
 //! Never:      uses multipart uploads or conditional requests, which some providers lack. It sends
 //!             a checksum header only to a bucket that rejects writes without one.
 
+use std::collections::BTreeSet;
+use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,6 +21,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use crate::aws::{Identity, Settings};
+use crate::replies::{BadReply, check_download};
 use crate::transport::Connector;
 
 /// How long `object_store` retries a request.
@@ -134,8 +137,9 @@ impl Bucket {
             };
 
             match result {
-                Err(object_store::Error::Generic { .. })
-                    if self.connector.is_server_known()
+                Err(error)
+                    if may_pass(&error)
+                        && self.connector.is_server_known()
                         && failed_at.get_or_insert_with(Instant::now).elapsed()
                             < self.retry_timeout =>
                 {
@@ -167,18 +171,34 @@ impl Store for Bucket {
     fn get(&self, name: &str, bytes_max: u64) -> Result<Bytes, StoreError> {
         let content = self.run(&format!("read {name}"), async |client| {
             let object = client.get(&self.path(name)).await?;
-            if object.meta.size > bytes_max { Ok(None) } else { object.bytes().await.map(Some) }
+            if object.meta.size > bytes_max {
+                return Ok(None);
+            }
+
+            let content = object.bytes().await?;
+            check_download(&content)?;
+            Ok(Some(content))
         });
         content?
             .ok_or_else(|| StoreError(format!("read {name}: it has more than {bytes_max} bytes")))
     }
 
     fn list(&self, folder: &str) -> Result<Vec<String>, StoreError> {
-        let listed = self.run("list S3", async |client| {
-            client.list_with_delimiter(Some(&self.path(folder))).await
-        })?;
-        let paths = listed.objects.iter().map(|it| &it.location).chain(&listed.common_prefixes);
-        Ok(paths.filter_map(Path::filename).map(str::to_owned).collect())
+        let folder = self.path(folder);
+        self.run("list S3", async |client| {
+            let listed = client.list_with_delimiter(Some(&folder)).await?;
+
+            // A server that ignores the delimiter lists whole subtrees, so only the first part
+            // below the folder counts. An object that stands for the folder itself has none.
+            let mut names = BTreeSet::new();
+            for path in listed.objects.iter().map(|it| &it.location).chain(&listed.common_prefixes)
+            {
+                let elsewhere = || BadReply::OtherPrefix(path.to_string());
+                let first = path.prefix_match(&folder).ok_or_else(elsewhere)?.next();
+                names.extend(first.map(|part| part.as_ref().to_owned()));
+            }
+            Ok(Vec::from_iter(names))
+        })
     }
 
     fn delete(&self, names: &[String]) -> Result<(), StoreError> {
@@ -227,7 +247,9 @@ fn build_client(
         .with_retry(RetryConfig { backoff, max_retries: 100, retry_timeout: QUICK_RETRY_TIMEOUT })
         .with_disable_bulk_delete(true);
 
-    let server = [(Key::Region, settings.region), (Key::Endpoint, settings.endpoint)];
+    let (endpoint, is_virtual_hosted) = settings.address_of(bucket);
+    builder = builder.with_virtual_hosted_style_request(is_virtual_hosted);
+    let server = [(Key::Region, settings.region), (Key::Endpoint, endpoint)];
     for (key, value) in server.into_iter().chain(options_of(settings.identity)) {
         if let Some(value) = value {
             builder = builder.with_config(key, value);
@@ -266,11 +288,19 @@ fn options_of(identity: Identity) -> Vec<(Key, Option<String>)> {
     }
 }
 
+/// Whether a request that has failed with this error may succeed later.
+fn may_pass(error: &object_store::Error) -> bool {
+    matches!(error, object_store::Error::Generic { .. })
+        && causes(error).find_map(|it| it.downcast_ref()).is_none_or(BadReply::may_pass)
+}
+
+fn causes(error: &object_store::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
+    std::iter::successors(Some(error as &dyn Error), |error| (*error).source())
+}
+
 /// Describes an error in one line, with its innermost cause if the text lacks that.
 fn failed(action: &str, error: &object_store::Error) -> StoreError {
-    let causes =
-        std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-    let (mut text, cause) = (error.to_string(), causes.last().map(ToString::to_string));
+    let (mut text, cause) = (error.to_string(), causes(error).last().map(ToString::to_string));
     if let Some(cause) = cause.filter(|cause| !text.contains(cause)) {
         text = format!("{text}: {cause}");
     }

@@ -1,4 +1,4 @@
-//! The HTTP layer under `object_store`: timeouts on a lack of progress, and tolerant listings.
+//! The HTTP layer under `object_store`: timeouts on a lack of progress, and checked replies.
 
 use std::io::{self, ErrorKind};
 use std::pin::{Pin, pin};
@@ -14,10 +14,11 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
     HttpResponseBody, HttpService, ReqwestConnector,
 };
-use object_store::path::Path;
 use object_store::{ClientOptions, PutPayload};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep, sleep};
+
+use crate::replies::{Request, without_invalid_names};
 
 /// A request fails after this long without progress.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -56,7 +57,7 @@ struct Download {
 }
 
 impl Connector {
-    /// Whether the server has ever responded with a 2xx or 5xx status. If so, a failure is more
+    /// Whether the server has ever sent a valid 2xx reply, or a 5xx status. If so, a failure is more
     /// likely an outage than a wrong setting.
     pub(crate) fn is_server_known(&self) -> bool {
         self.is_server_known.load(Ordering::Relaxed)
@@ -81,7 +82,7 @@ impl HttpService for Service {
     ) -> BoxFuture<'b, Result<HttpResponse, HttpError>> {
         Box::pin(async move {
             // Downloads run many at a time, and so delay each other on a slow link.
-            if request.method() == "GET" && !is_listing(&request) {
+            if is_download(&request) {
                 self.send(request).await
             } else {
                 self.send_hedged(request).await
@@ -112,20 +113,25 @@ impl Service {
         response
     }
 
-    /// Reads the whole response, unless it is a download.
+    /// Reads and checks the whole response, unless it is a download.
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let is_listing = is_listing(&request);
-        let is_get = request.method() == "GET";
+        let (asked, is_download) = (Request::of(&request), is_download(&request));
         let (head, body) = self.upload(request).await?.into_parts();
-        if head.status.is_success() || head.status.is_server_error() {
-            self.connector.is_server_known.store(true, Ordering::Relaxed);
-        }
         let mut body =
             HttpResponseBody::new(Download { body, timer: Box::pin(sleep(IDLE_TIMEOUT)) });
-        if is_listing {
-            body = without_invalid_names(&String::from_utf8_lossy(&body.bytes().await?)).into();
-        } else if !is_get {
-            body = body.bytes().await?.into();
+
+        if !is_download {
+            let mut content = body.bytes().await?;
+            if matches!(asked, Request::List { .. }) {
+                content = without_invalid_names(&String::from_utf8_lossy(&content)).into();
+            }
+            let checked = asked.check(head.status, &String::from_utf8_lossy(&content));
+            checked.map_err(|reply| HttpError::new(HttpErrorKind::Decode, reply))?;
+            body = content.into();
+        }
+
+        if head.status.is_success() || head.status.is_server_error() {
+            self.connector.is_server_known.store(true, Ordering::Relaxed);
         }
         Ok(HttpResponse::from_parts(head, body))
     }
@@ -181,39 +187,11 @@ impl Body for Download {
     }
 }
 
-fn is_listing(request: &HttpRequest) -> bool {
-    request.uri().query().is_some_and(|it| it.contains("list-type=2"))
+fn is_download(request: &HttpRequest) -> bool {
+    request.method() == "GET" && matches!(Request::of(request), Request::Other)
 }
 
 fn stalled(timeout: Duration) -> HttpError {
     let message = format!("no progress for {} s", timeout.as_secs());
     HttpError::new(HttpErrorKind::Timeout, io::Error::new(ErrorKind::TimedOut, message))
-}
-
-/// Removes names that would make `object_store` reject the whole listing, such as `a//b`. None of
-/// them is ours.
-fn without_invalid_names(listing: &str) -> String {
-    let mut listing = listing.to_owned();
-    for (element, field) in [("Contents", "Key"), ("CommonPrefixes", "Prefix")] {
-        let [start, end, field] =
-            [format!("<{element}>"), format!("</{element}>"), format!("<{field}>")];
-        let is_invalid = |content: &str| {
-            let name = content.split_once(&field).and_then(|(_, rest)| rest.split('<').next());
-            // A character reference may stand for a control character.
-            name.is_some_and(|name| {
-                Path::parse(name).is_err()
-                    || name
-                        .trim_end_matches('/')
-                        .rsplit('/')
-                        .take(1)
-                        .any(|last| last.contains("&#"))
-            })
-        };
-        let pieces = listing.split_inclusive(&end).map(|piece| match piece.split_once(&start) {
-            Some((before, content)) if is_invalid(content) => before,
-            _ => piece,
-        });
-        listing = pieces.collect();
-    }
-    listing
 }

@@ -231,3 +231,24 @@ fn a_token_file_with_a_line_end_is_rejected_without_being_shown() {
     assert!(error.starts_with("the token in /echoed contains a line end"), "{error}");
     assert!(!error.contains("hidden"), "{error}");
 }
+
+#[test]
+fn a_virtual_hosted_request_names_its_bucket_exactly_once() {
+    for (endpoint, bucket, expected, is_virtual_hosted) in [
+        ("https://s3.test:9000/", "backups", "https://backups.s3.test:9000", true),
+        ("https://backups.s3.test/", "backups", "https://backups.s3.test", true),
+        ("https://s3.test/backups", "backups", "https://s3.test/backups", true),
+        ("https://s3.test", "my.backups", "https://s3.test", false),
+        ("http://127.0.0.1:9000", "backups", "http://127.0.0.1:9000", false),
+        ("http://[::1]", "backups", "http://[::1]", false),
+    ] {
+        let variable = |name: &str| match name {
+            "AWS_ENDPOINT_URL" => Some(endpoint.into()),
+            "AWS_VIRTUAL_HOSTED_STYLE_REQUEST" => Some("True".into()),
+            _ => None,
+        };
+        let machine = Machine { variable: &variable, file: &|_| Err(ErrorKind::NotFound.into()) };
+        let address = Settings::read(machine).unwrap().address_of(bucket);
+        assert_eq!(address, (Some(expected.to_owned()), is_virtual_hosted));
+    }
+}

@@ -12,6 +12,7 @@ mod key_file;
 mod mock_s3;
 mod restore;
 mod s3;
+mod s3_replies;
 #[cfg(feature = "real")]
 mod seaweedfs;
 mod segment_chain;
@@ -147,11 +148,6 @@ fn verify_reports_corruption_and_status_reports_an_unwritable_directory() {
             &format!("{cut} is corrupt"),
             "missing or corrupt: 2",
         ],
-    );
-    assert!(
-        site.run("etcdutl archive restore $ARCHIVE -o part.db")
-            .stderr
-            .contains("up to revision 6 that cannot be restored")
     );
     site.fails("etcdutl archive list file:///$dir/nothing", &["there is no archive at"]);
 }

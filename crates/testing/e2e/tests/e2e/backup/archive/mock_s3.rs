@@ -27,6 +27,19 @@ pub(super) enum Behaviour {
     Hanging,
 }
 
+/// How the server lists objects. Pages are short only in the directories of segments.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Listing {
+    #[default]
+    Usual,
+    ShortPages,
+    /// Short pages that do not say how to continue.
+    WithoutToken,
+    /// Short pages, whatever the token says.
+    AlwaysFirstPage,
+    WithoutDelimiter,
+}
+
 #[derive(Default)]
 pub(super) struct State {
     pub(super) behaviour: Behaviour,
@@ -44,6 +57,10 @@ pub(super) struct State {
     pub(super) stalls_listing: bool,
     /// The number of uploads of parts that have begun.
     pub(super) parts_begun: u64,
+    pub(super) listing: Listing,
+    /// Requests whose first line contains this text get a web page with status 200.
+    pub(super) page_for: Option<&'static str>,
+    pub(super) pages_sent: u64,
     requests: u64,
 }
 
@@ -109,22 +126,22 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
         (behaviour, _) if hangs || behaviour == Behaviour::Hanging => {
             return stream.get_ref().try_clone().map(|it| state.hanging.push(it)).ok().and(None);
         }
-        (behaviour, _)
-            if behaviour == Behaviour::Refusing
-                || (is_flaky && state.requests.is_multiple_of(31)) =>
-        {
-            (503, Vec::new())
-        }
+        (Behaviour::Refusing, _) => (503, Vec::new()),
+        (Behaviour::Flaky, _) if state.requests.is_multiple_of(31) => (503, Vec::new()),
         (Behaviour::RefusingUntil(end), _) if Instant::now() < end => (503, Vec::new()),
+        _ if state.page_for.is_some_and(|text| head[0].contains(text)) => {
+            state.pages_sent += 1;
+            (200, "<html><body>Back soon</body></html>".into())
+        }
         (_, "PUT") if lacking.is_some() => (400, lacking?.0.into()),
-        (_, "GET") if target.contains("list-type=2") => (200, list(&state.objects, target).into()),
+        (_, "GET") if target.contains("list-type=2") => (200, list(&state, target).into()),
         (_, "GET") => {
             state.objects.get(name).map_or((404, Vec::new()), |object| (200, object.clone()))
         }
-        (_, "PUT") => (
-            200,
-            state.objects.insert(name.to_owned(), body).map(|_| Vec::new()).unwrap_or_default(),
-        ),
+        (_, "PUT") => {
+            state.objects.insert(name.to_owned(), body);
+            (200, Vec::new())
+        }
         _ => (200, state.objects.remove(name).map(|_| Vec::new()).unwrap_or_default()),
     };
     let is_lost = is_flaky && state.requests.is_multiple_of(if method == "PUT" { 3 } else { 47 });
@@ -146,7 +163,7 @@ fn serve(stream: &mut BufReader<TcpStream>, state: &Mutex<State>) -> Option<()> 
         .ok()
 }
 
-fn list(objects: &BTreeMap<String, Vec<u8>>, target: &str) -> String {
+fn list(State { objects, listing, .. }: &State, target: &str) -> String {
     let parameter = |name| {
         target
             .split(['?', '&'])
@@ -155,10 +172,15 @@ fn list(objects: &BTreeMap<String, Vec<u8>>, target: &str) -> String {
             .replace("%2F", "/")
     };
     let (prefix, after) = (parameter("prefix="), parameter("continuation-token="));
+    let after = if *listing == Listing::AlwaysFirstPage { String::new() } else { after };
+    let is_short = *listing != Listing::Usual && prefix.contains("/entries/");
+    let page_names = if is_short { 2 } else { PAGE_NAMES };
+    let is_delimiter = |letter| letter == '/' && *listing != Listing::WithoutDelimiter;
+
     let below = objects
         .range(prefix.clone()..)
         .map_while(|(name, _)| name.strip_prefix(&prefix))
-        .filter_map(|name| name.split_inclusive('/').next());
+        .filter_map(|name| name.split_inclusive(is_delimiter).next());
     let mut names: Vec<&str> = below.filter(|name| **name > *after).collect();
     names.dedup();
     let element = |name: &&str| match name.ends_with('/') {
@@ -167,12 +189,13 @@ fn list(objects: &BTreeMap<String, Vec<u8>>, target: &str) -> String {
             "<Contents><Key>{prefix}{name}</Key><Size>0</Size><LastModified>2026-12-24T17:59:00Z</LastModified></Contents>"
         ),
     };
-    let next = (names.len() > PAGE_NAMES).then(|| {
-        format!("<NextContinuationToken>{}</NextContinuationToken>", names[PAGE_NAMES - 1])
+    let is_truncated = names.len() > page_names;
+    let next = (is_truncated && *listing != Listing::WithoutToken).then(|| {
+        format!("<NextContinuationToken>{}</NextContinuationToken>", names[page_names - 1])
     });
     format!(
-        "<ListBucketResult>{}{}</ListBucketResult>",
-        names.iter().take(PAGE_NAMES).map(element).collect::<String>(),
+        "<ListBucketResult><IsTruncated>{is_truncated}</IsTruncated>{}{}</ListBucketResult>",
+        names.iter().take(page_names).map(element).collect::<String>(),
         next.unwrap_or_default()
     )
 }
