@@ -122,6 +122,29 @@ export const overview = {
     "Save a snapshot from a member with the right data, and restore that one file on all members.",
     "请从数据正确的成员保存快照，并在所有成员上恢复这同一个文件。",
   ],
+  snapshotFailsShort: ["Snapshot fails", "快照失败"],
+  snapshotFailsTitle: [
+    "{name} fails to receive or store the leader's snapshot",
+    "{name} 无法接收或保存领导者的快照",
+  ],
+  snapshotFailsAdvice: [
+    "Its disk must be writable, with room for the leader's database beside its own. Otherwise read its log and the leader's.",
+    "它的磁盘必须可写，并且除自身的数据库外还能容纳领导者的数据库。否则请查看它和领导者的日志。",
+  ],
+  unsafeFlagShort: ["Unsafe flag", "不安全的参数"],
+  noFsyncTitle: ["--unsafe-no-fsync is set on {names}", "{names} 设置了 --unsafe-no-fsync"],
+  noFsyncAdvice: [
+    "A power cut can lose acknowledged writes. Remove the flag, and restart one member at a time.",
+    "断电可能丢失已确认的写入。请去掉该参数，并逐个重启成员。",
+  ],
+  forcedClusterTitle: [
+    "--force-new-cluster is still set on {names}",
+    "{names} 仍设置着 --force-new-cluster",
+  ],
+  forcedClusterAdvice: [
+    "A restart during an outage removes all other members. Remove the flag from the configuration. This finding ends with the next restart.",
+    "在故障期间重启会移除其他所有成员。请从配置中去掉该参数。下次重启后此提示即会消失。",
+  ],
   panickedShort: ["Internal error", "内部错误"],
   panickedTitle: ["{name} has had an internal error", "{name} 发生过内部错误"],
   panickedAdvice: [

@@ -68,12 +68,16 @@ pub(crate) enum Problem<'a> {
     /// member given here. It is unknown which of the two members is in the wrong cluster.
     ClusterMismatch(Member<'a>),
     OpenV2(Vec<Member<'a>>),
+    NoFsync(Vec<Member<'a>>),
+    ForceNewCluster(Vec<Member<'a>>),
     NotStarted(Member<'a>),
     Foreign(Member<'a>, String),
     ForeignPeers(Member<'a>),
     Isolated(Member<'a>),
     Partition(Member<'a>, Vec<Member<'a>>),
     Lag(Member<'a>, u64),
+    /// The member lags because the leader's snapshot fails with this error.
+    SnapshotFailing(Member<'a>, &'a str),
     Unready(Member<'a>, &'a str),
     Unchecked(Member<'a>, String),
     /// Holds a learner that could be promoted to be the third voter, if there is any.
@@ -131,6 +135,7 @@ impl Problem<'_> {
                 | Self::Isolated(_)
                 | Self::Partition(..)
                 | Self::Lag(..)
+                | Self::SnapshotFailing(..)
                 | Self::Unready(..)
         )
     }
@@ -169,6 +174,15 @@ impl Problem<'_> {
                 .cause(format!("v3 auth is on, but anybody can write v2 keys through {}", names(members)))
                 .remedy("On etch, restart them without --enable-v2=true (ETCD_ENABLE_V2): v2 keys then need \
                          a login. Or enable v2 auth, and revoke the guest role's write access."),
+            Self::NoFsync(members) => draft("no-fsync", Warning, members)
+                .cause(format!("--unsafe-no-fsync is set on {}, so a power cut can lose acknowledged writes",
+                               names(members)))
+                .remedy("Remove the flag (ETCD_UNSAFE_NO_FSYNC), and restart one member at a time."),
+            Self::ForceNewCluster(members) => draft("force-new-cluster", Warning, members)
+                .cause(format!("--force-new-cluster is still set on {}, so a restart during an outage \
+                                removes all other members", names(members)))
+                .remedy("Remove the flag (ETCD_FORCE_NEW_CLUSTER) from the configuration. This finding \
+                         ends with the next restart."),
             Self::NotStarted(it) => draft("not-started", Warning, &[it])
                 .cause(format!("the new member at {} has not started", it.peer_urls.join(", ")))
                 .remedy(format!("Start it with the settings that `etcdctl member add` printed; if it exits, \
@@ -193,6 +207,12 @@ impl Problem<'_> {
                 .amount(*entries)
                 .cause(format!("{} does not keep up (entries behind: {entries})", name_of(it)))
                 .remedy("After a start, let it catch up. Otherwise check its disk, CPU and network."),
+            Self::SnapshotFailing(it, error) => draft("snapshot-failing", Warning, &[it])
+                .detail(error)
+                .cause(format!("{} cannot catch up, because it fails to receive or store the leader's \
+                                snapshot", name_of(it)))
+                .remedy("Its disk must be writable, with room for the leader's database beside its own. \
+                         Otherwise read its log and the leader's, and check any proxy between them."),
             Self::Unready(it, reason) => draft("unready", Warning, &[it])
                 .detail(reason)
                 .cause(format!("{} is not ready for clients", name_of(it)))

@@ -68,6 +68,12 @@ pub struct Report {
     pub has_archive: bool,
     /// Whether v3 auth is on, but it lets anybody write v2 keys.
     pub has_open_v2: bool,
+    /// Whether it runs with `--unsafe-no-fsync`.
+    pub skips_syncs: bool,
+    /// Whether it runs with `--force-new-cluster`.
+    pub forces_new_cluster: bool,
+    /// The snapshots that it has failed to store or to send, unless a later attempt succeeded.
+    pub snapshot_failures: Vec<SnapshotFailure>,
     /// Why it does not serve clients.
     pub unready: Option<String>,
 }
@@ -95,6 +101,18 @@ pub struct Follower {
     pub matched: LogIndex,
     /// Whether it is known not to have responded since the leader's last quorum check.
     pub is_silent: bool,
+}
+
+/// A snapshot that did not reach the disk of the member that needs it.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct SnapshotFailure {
+    /// The ID of that member.
+    pub to: u64,
+    /// The snapshot's index. The failure no longer matters once the member has reached it.
+    pub index: LogIndex,
+    /// What went wrong.
+    pub error: String,
 }
 
 /// The log syncs since a member's start.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proto::etch::{ArchiveProgress, MemberState, MembersResponse};
 
 use crate::finding::Problem;
+use crate::report::Report;
 use crate::roster::{Roster, Seat};
 
 /// This many recent leader changes are reported as a problem. A rolling restart of three members
@@ -40,7 +41,9 @@ pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) ->
 
     let elections = roster.reports().map(|report| report.elections).max();
     problems.extend(elections.filter(|count| *count >= FREQUENT_ELECTIONS).map(Problem::Elections));
-    problems.extend(open_v2(roster));
+    problems.extend(reporting(roster, |report| report.has_open_v2).map(Problem::OpenV2));
+    problems.extend(reporting(roster, |report| report.skips_syncs).map(Problem::NoFsync));
+    problems.extend(reporting(roster, |it| it.forces_new_cluster).map(Problem::ForceNewCluster));
     problems.extend(clocks(roster));
     problems.extend(certificates(&members, cluster.unix_ms));
     problems.extend(archive(&members, roster));
@@ -72,10 +75,10 @@ fn different_snapshots<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
     (groups.len() > 1).then(|| Problem::DifferentSnapshots(groups.into_values().collect()))
 }
 
-fn open_v2<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
-    let is_open = |seat: &&Seat<'_>| seat.report().is_some_and(|report| report.has_open_v2);
-    let members: Vec<_> = roster.seats.iter().filter(is_open).map(|seat| seat.member).collect();
-    (!members.is_empty()).then_some(Problem::OpenV2(members))
+/// Returns the members whose reports meet a condition, if there are any.
+fn reporting<'a>(roster: &Roster<'a>, meets: fn(&Report) -> bool) -> Option<Vec<&'a MemberState>> {
+    let seats = roster.seats.iter().filter(|seat| seat.report().is_some_and(meets));
+    Some(Vec::from_iter(seats.map(|seat| seat.member))).filter(|members| !members.is_empty())
 }
 
 fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {

@@ -222,6 +222,20 @@ impl<'a> Roster<'a> {
         }
     }
 
+    /// Returns why a member that exchanges messages with the leader lacks the snapshot that it
+    /// needs. The member's own error comes first, because the leader may only see it hang up.
+    fn snapshot_error(&self, seat: &Seat<'a>) -> Option<&'a str> {
+        if seat.participation != Lagging {
+            return None;
+        }
+
+        let reached = self.reached(seat)?;
+        let reports = seat.report().into_iter().chain(self.leader_report());
+        let mut failures = reports.flat_map(|report| &report.snapshot_failures);
+        let failure = failures.find(|it| it.to == seat.member.id && it.index > reached)?;
+        Some(&failure.error)
+    }
+
     fn voters(&self) -> impl Iterator<Item = &Seat<'a>> {
         self.seats.iter().filter(|seat| !seat.member.is_learner)
     }
@@ -259,12 +273,16 @@ impl<'a> Roster<'a> {
 
     pub(crate) fn problems(&self) -> Vec<Problem<'a>> {
         let mut problems = Vec::from_iter(self.quorum_problem());
-        problems.extend(self.seats.iter().filter_map(Self::member_problem));
+        problems.extend(self.seats.iter().filter_map(|seat| self.member_problem(seat)));
 
         // Report a broken link only if the member at its other end runs. Otherwise a member that is
         // down would cause a `partition` finding for each of the other members.
         for seat in &self.seats {
             let cut = self.seats.iter().filter(|other| self.runs(other) && seat.is_cut_from(other));
+
+            // A leader marks a peer as inactive when its snapshot fails, although the link works.
+            let leads = Some(seat.member.id) == self.leader;
+            let cut = cut.filter(|other| !leads || self.snapshot_error(other).is_none());
             let others: Vec<_> = cut.map(|other| other.member).collect();
             if !others.is_empty() {
                 problems.push(Problem::Partition(seat.member, others));
@@ -302,7 +320,7 @@ impl<'a> Roster<'a> {
         }
     }
 
-    fn member_problem(seat: &Seat<'a>) -> Option<Problem<'a>> {
+    fn member_problem(&self, seat: &Seat<'a>) -> Option<Problem<'a>> {
         let member = seat.member;
         let gap = seat.observation.map_or(&member.failure_text, |observation| &observation.gap);
         // A seat with an impostor is not always `Foreign`. If the real member seems to run
@@ -312,7 +330,10 @@ impl<'a> Roster<'a> {
         Some(match seat.participation {
             // A missing leader is reported once for the whole cluster, by `quorum_problem`.
             Active | Leaderless => return None,
-            Lagging => Problem::Lag(member, seat.lag),
+            Lagging => match self.snapshot_error(seat) {
+                Some(error) => Problem::SnapshotFailing(member, error),
+                None => Problem::Lag(member, seat.lag),
+            },
             Isolated => Problem::Isolated(member),
             Foreign => Problem::Foreign(member, detail),
             Down => Problem::Down(member),

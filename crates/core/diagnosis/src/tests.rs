@@ -118,9 +118,30 @@ fn each_cluster_problem_is_reported_as_its_own_finding() {
     check(|it| it.report(3).panics = 1, "panicked", 1);
     check(|it| it.report(3).unready = Some(String::new()), "unready", 0);
     check(|it| it.report(3).has_open_v2 = true, "open-v2", 1);
+    check(|it| it.report(3).skips_syncs = true, "no-fsync", 1);
+    check(|it| it.report(3).forces_new_cluster = true, "force-new-cluster", 1);
     check(|it| it.report(3).id = 7, "unchecked", 0);
     check(|it| it.observed.clear(), "unchecked unchecked unchecked", 0);
     check(|it| it.secede(3), "foreign", 0);
+}
+
+#[test]
+fn a_failed_snapshot_explains_only_the_lag_that_it_causes() {
+    /// Member 3 has applied `applied`, and `reporter` knows that snapshot 90 did not reach it.
+    fn fail(scene: &mut Scene, reporter: u64, applied: u64) -> &mut Scene {
+        let failure = crate::SnapshotFailure { to: 3, index: LogIndex(90), error: String::new() };
+        scene.report(reporter).snapshot_failures.push(failure);
+        scene.report(3).applied = LogIndex(applied);
+        scene
+    }
+
+    check(|it| fail(it, 3, 10).cut(1, 3), "snapshot-failing", 0);
+    check(|it| fail(it, 1, 10).cut(1, 3), "snapshot-failing", 0);
+    check(|it| fail(it, 3, 10).cut(2, 3), "snapshot-failing partition", 0);
+    check(|it| fail(it, 1, 10).report(3).leader = 0, "isolated", 0);
+    check(|it| _ = fail(it, 2, 10), "lag", 0);
+    check(|it| _ = fail(it, 3, 95), "lag", 0);
+    check(|it| _ = fail(it, 3, 100), "", 1);
 }
 
 #[test]

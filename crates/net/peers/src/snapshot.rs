@@ -100,7 +100,11 @@ async fn transfer(
     let sent = post(core, &url, message, body).await;
     match &sent {
         Ok(()) => transfer.done(),
-        Err(error) => core.failed(&url, &with_causes(error)),
+        Err(error) => {
+            let error = with_causes(error);
+            core.failed(&url, &error);
+            transfer.failed(message, error);
+        }
     }
     sent
 }

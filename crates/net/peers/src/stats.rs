@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use types::NodeId;
+use proto::raftpb::Message;
+use types::{LogIndex, NodeId};
 
 use crate::appends::Follower;
 
@@ -77,6 +78,18 @@ pub struct Transfers {
     pub sum_micros: Counter,
     /// Number of transfers in progress.
     under_way: AtomicU64,
+    last_failure: Mutex<Option<Failure>>,
+}
+
+/// A snapshot transfer that has failed.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    /// The member that needs the snapshot.
+    pub to: NodeId,
+    /// The snapshot's index.
+    pub index: LogIndex,
+    /// What went wrong.
+    pub error: String,
 }
 
 /// Number of buckets of [`Transfers`].
@@ -87,6 +100,12 @@ impl Transfers {
     #[must_use]
     pub fn under_way(&self) -> u64 {
         self.under_way.load(Ordering::Relaxed)
+    }
+
+    /// Returns the last failure, unless a transfer has succeeded since.
+    #[must_use]
+    pub fn last_failure(&self) -> Option<Failure> {
+        self.last_failure.lock().clone()
     }
 
     pub(crate) fn begin(&self) -> Transfer<'_> {
@@ -114,6 +133,14 @@ impl Transfer<'_> {
         self.transfers.count.add(1);
         let micros = usize::try_from(elapsed.as_micros()).unwrap_or(usize::MAX);
         self.transfers.sum_micros.add(micros);
+        *self.transfers.last_failure.lock() = None;
+    }
+
+    /// Records why the snapshot in `message` was not transferred.
+    pub(crate) fn failed(self, message: &Message, error: String) {
+        let index = LogIndex(message.snapshot.as_ref().map_or(0, |it| it.metadata.index));
+        *self.transfers.last_failure.lock() =
+            Some(Failure { to: NodeId(message.to), index, error });
     }
 }
 

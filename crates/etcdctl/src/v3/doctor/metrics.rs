@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use diagnosis::{ELECTION_WINDOW, Syncs};
+use diagnosis::{ELECTION_WINDOW, SnapshotFailure, Syncs};
 
 /// Metrics in Prometheus's text format.
 #[derive(Clone, Copy)]
@@ -42,6 +42,17 @@ impl<'a> Metrics<'a> {
         let count = self.whole("etcd_disk_wal_fsync_duration_seconds_count")?.try_into().ok()?;
         let seconds = self.value("etcd_disk_wal_fsync_duration_seconds_sum")?;
         Some(Syncs { count, total: Duration::try_from_secs_f64(seconds).ok()? })
+    }
+
+    /// Returns a failure if most snapshots to the member `to` have failed. That is soon the case
+    /// while they keep failing, because the leader keeps sending them.
+    pub(super) fn snapshot_failure(self, to: u64) -> Option<SnapshotFailure> {
+        let total = |name| self.samples(name).map(|(_, count)| count).sum::<f64>();
+        let is_failing = total("etcd_network_snapshot_receive_failures")
+            > total("etcd_network_snapshot_receive_success");
+
+        // Metrics tell neither the index nor the cause.
+        is_failing.then(|| SnapshotFailure { to, index: u64::MAX.into(), error: String::new() })
     }
 
     /// Returns the leader changes per [`ELECTION_WINDOW`], on average since the member's start.

@@ -166,6 +166,7 @@ impl Reading {
             is_damaged: metrics.whole("etcd_disk_damaged") == Some(1),
             panics: metrics.whole("etcd_server_panics_total").map_or(0, i64::unsigned_abs),
             has_open_v2: self.has_open_v2,
+            snapshot_failures: Vec::from_iter(metrics.snapshot_failure(header.member_id)),
             ..Report::default()
         };
         Observation {

@@ -87,6 +87,11 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
             stats.snapshot_receive_failures.add(1);
             tracing::warn!(from = %from, %error, "database snapshot was not saved");
             let text = format!("failed to save KV snapshot ({error})");
+
+            // If the body was cut off, only the sender can know why.
+            if error.kind() != io::ErrorKind::UnexpectedEof {
+                transfer.failed(&message, error.to_string());
+            }
             return closing(error_processing(&text));
         }
     }

@@ -3,7 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use diagnosis::{ELECTION_WINDOW, Follower, Report, Syncs};
+use diagnosis::{ELECTION_WINDOW, Follower, Report, SnapshotFailure, Syncs};
+use peers::stats::Transfers;
 use v2auth::paths::{ROLES, entry};
 use v2auth::{GUEST, KeyAccess, Role};
 
@@ -76,6 +77,16 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         has_foreign_peers: is_recent(transport.foreign_peer_at()),
         has_archive: handle.options().archive.is_some(),
         has_open_v2,
+        skips_syncs: handle.options().no_sync,
+        forces_new_cluster: handle.options().policies.has_force_flag,
+        snapshot_failures: snapshot_failures(handle),
         unready: handle.why_unready(),
     }
+}
+
+fn snapshot_failures(handle: &Handle) -> Vec<SnapshotFailure> {
+    let peers = handle.transport().stats();
+    let transfers = peers.iter().flat_map(|(_, peer)| [&peer.snapshots_in, &peer.snapshots_out]);
+    let failures = transfers.filter_map(Transfers::last_failure);
+    failures.map(|it| SnapshotFailure { to: it.to.0, index: it.index, error: it.error }).collect()
 }

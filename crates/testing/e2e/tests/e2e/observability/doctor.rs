@@ -5,7 +5,10 @@ mod open_v2;
 mod quota;
 #[cfg(feature = "real")]
 mod shared_urls;
+#[cfg(feature = "real")]
+mod snapshots;
 mod troubleshooting;
+mod unsafe_flags;
 mod waiting;
 
 use e2e::v3::json::credentials;
