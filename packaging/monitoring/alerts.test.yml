@@ -1,6 +1,22 @@
 # For `promtool test rules`. The trouble begins after 30 minutes: each alert is silent before, and fires after.
 rule_files: [alerts.yml]
 tests:
+  # A job's name is not enough, unless it is one of the usual names.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="feed-fetcher"}', values: 1x30 0x60}
+      - {series: 'up{job="etcd-backup"}', values: 1x30 0x60}
+      - {series: 'up{job="etcd/default/never-started"}', values: 0x90}
+      - {series: 'up{job="prodetcd"}', values: 1x30 0x60}
+      - {series: 'etcd_server_has_leader{job="prodetcd"}', values: 1x30 stale}
+      - {series: 'up{job="pods", instance="web"}', values: 1x30 0x60}
+      - {series: 'etcd_server_has_leader{job="pods", instance="member"}', values: 1x90}
+      - {series: 'os_fd_used{job="pods", instance="web"}', values: 9x90}
+      - {series: 'os_fd_limit{job="pods", instance="web"}', values: 10x90}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+        exp_samples: [{labels: '{job="etcd/default/never-started"}', value: 1}, {labels: '{job="prodetcd"}', value: 1}]
   - interval: 1m
     input_series:
       - {series: 'up{job="etcd"}', values: 1x30 0x60}
@@ -120,6 +136,7 @@ tests:
     input_series:
       - {series: 'os_fd_used', values: 1x30 9x60}
       - {series: 'os_fd_limit', values: 10x90}
+      - {series: 'etcd_server_has_leader', values: 1x90}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="EtcdFewFileDescriptors", alertstate="firing"})', eval_time: 25m}
       - {expr: 'count(ALERTS{alertname="EtcdFewFileDescriptors", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}

@@ -2,8 +2,11 @@
 groups:
   - name: etch
     rules:
+      # Names such as feed-fetcher and etcd-backup match too, so an unusual name counts only if the job has had a member.
       - alert: EtcdMemberDown
-        expr: up{job=~".*etc[dh].*"} == 0
+        expr: >-
+          up{job=~"(kube-)?etc[dh](/.*)?"} == 0
+          or (up{job=~".*etc[dh].*"} == 0 and on (job) last_over_time(etcd_server_has_leader[1d]))
         for: 3m
         labels: {severity: critical}
         annotations:
@@ -145,7 +148,7 @@ groups:
           summary: "A renewed TLS file could not be loaded."
           description: "The old one stays in use until a restart. The log names the file."
       - alert: EtcdFewFileDescriptors
-        expr: os_fd_used / os_fd_limit > 0.8
+        expr: os_fd_used / os_fd_limit > 0.8 and on (job, instance) etcd_server_has_leader
         for: 5m
         labels: {severity: warning}
         annotations:
