@@ -105,6 +105,12 @@ fn by_command(words: &str, text: String) -> String {
     if is_unordered {
         return sorted_lines(&text);
     }
+    // Our client directs the command that it suggests to the cluster.
+    if let Some((before, directed)) = text.split_once("ETCDCTL_API=2 etcdctl --isolated ")
+        && let Some((_, rest)) = directed.split_once(" member remove ")
+    {
+        return format!("{before}etcdctl member remove {rest}");
+    }
     if words.contains("member") {
         return text.lines().map(|line| sorted_cluster(line) + "\n").collect();
     }
