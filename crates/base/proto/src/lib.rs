@@ -8,6 +8,7 @@
 //! Source:     etcd's v3 API; internals/peer-protocol.md; internals/raft-library.md 1.
 
 pub mod entry;
+pub mod history;
 pub mod raftpb;
 mod redacted;
 pub mod stamp;

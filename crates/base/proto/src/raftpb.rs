@@ -17,6 +17,8 @@ pub use error::DecodeError;
 
 use bytes::Bytes;
 
+use crate::history::Claim;
+
 /// The kind of a log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EntryType {
@@ -151,6 +153,8 @@ pub struct Message {
     pub reject_hint: u64,
     /// Additional data, such as the ID of a read request; protobuf field 12.
     pub context: Bytes,
+    /// What the sender says about its history; protobuf field 2001, which only etch has.
+    pub claim: Claim,
 }
 
 /// The kind of a change of the cluster configuration, with etcd's numbers.

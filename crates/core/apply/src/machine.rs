@@ -18,6 +18,7 @@ use auth::{Authorizer, Identity};
 use mvcc::History;
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb::{AlarmMember, InternalRaftRequest};
+use proto::history::Mark;
 use proto::raftpb::{ConfState, Entry, EntryType};
 use types::{EtcdError, LogIndex, Op, RequestId, Revision, Term, TermJumps};
 
@@ -25,7 +26,9 @@ use crate::alarms::Alarms;
 use crate::cluster::{Cluster, Effect, Stage};
 use crate::contract::{Applied, FatalError, Frozen, Local, Reply, Response, Settings};
 use crate::kind::RequestKind;
-use crate::position::{LOWERED_FROM, TERM_JUMPS, V2Position, V3_AUTH_FIRST, meta_ops, pinned_op};
+use crate::position::{
+    HISTORY_MARK, LOWERED_FROM, TERM_JUMPS, V2Position, V3_AUTH_FIRST, meta_ops, pinned_op,
+};
 use crate::request::Request;
 use crate::v2;
 
@@ -63,6 +66,7 @@ pub struct Machine {
     /// the tree was read from the database, and `applied` if the tree is rebuilt from the log.
     pub(crate) v2_applied: Position,
     pub(crate) term_jumps: TermJumps,
+    pub(crate) history_mark: Option<Mark>,
     pub(crate) storage_bytes: i64,
 }
 
@@ -84,6 +88,7 @@ impl Machine {
             Applied { index: LogIndex(entry.index), term: Term(entry.term), ..Applied::default() };
         let payload =
             decode_payload(&entry.data).map_err(|error| bad_entry(entry, &error.to_string()))?;
+        self.history_mark = self.history_mark.or_else(|| Mark::of(entry));
 
         match payload {
             // A new leader appends an empty entry at the start of its term.
@@ -139,6 +144,7 @@ impl Machine {
     /// - the state of the stored history of v2 events;
     /// - the cluster version before the last downgrade;
     /// - the indexes at which the log skips terms ([`TermJumps`]);
+    /// - the history mark;
     /// - whether v3 auth was on before v2 auth;
     /// - the times and authors of the newest changes.
     #[must_use]
@@ -156,6 +162,9 @@ impl Machine {
             self.lowered_from().map(|version| version.to_string()).unwrap_or_default();
         ops.extend(pinned_op(LOWERED_FROM, self.consistent, lowered_from.as_bytes()));
         ops.extend(pinned_op(TERM_JUMPS, self.consistent, &self.term_jumps.encode()));
+        if let Some(mark) = self.history_mark {
+            ops.extend(pinned_op(HISTORY_MARK, self.consistent, &mark.number().to_be_bytes()));
+        }
         if self.is_v3_auth_first {
             ops.extend(pinned_op(V3_AUTH_FIRST, self.consistent, b"1"));
         }
@@ -263,6 +272,13 @@ impl Machine {
     #[must_use]
     pub fn membership_index(&self) -> LogIndex {
         if self.cluster.is_rebuilding() { self.applied.index } else { self.consistent.index }
+    }
+
+    /// Returns the first history mark in the applied entries. The record is lost in a restore, and
+    /// if Go etcd applies entries to this database.
+    #[must_use]
+    pub fn history_mark(&self) -> Option<Mark> {
+        self.history_mark
     }
 
     /// Returns the active alarms.

@@ -30,6 +30,8 @@ pub(crate) const LOWERED_FROM: &[u8] = b"loweredFrom";
 /// Key of the row that lists the indexes at which the log skips terms ([`types::TermJumps`]), in
 /// the bucket `etchV2Meta`.
 pub(crate) const TERM_JUMPS: &[u8] = b"termJumps";
+/// Key of the row with the [`proto::history::Mark`], in the bucket `etchV2Meta`.
+pub(crate) const HISTORY_MARK: &[u8] = b"historyMark";
 /// Key of the row that records that v3 auth was on before v2 auth, in the bucket `etchV2Meta`.
 pub(crate) const V3_AUTH_FIRST: &[u8] = b"v3AuthFirst";
 
@@ -140,7 +142,7 @@ pub(crate) fn bad_row(bucket: Bucket, key: &[u8], reason: impl Into<String>) -> 
     }
 }
 
-fn read_u64(bytes: &[u8]) -> Option<u64> {
+pub(crate) fn read_u64(bytes: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(bytes.try_into().ok()?))
 }
 

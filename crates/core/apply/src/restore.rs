@@ -16,6 +16,7 @@ use membership::json::conf_state_from_json;
 use membership::{Membership, rows};
 use mvcc::{HistoryError, Restorer, Run};
 use prost::Message as _;
+use proto::history::Mark;
 use proto::leasepb;
 use types::{Bucket, LeaseId, LogIndex, RevKey, Revision, Term};
 
@@ -25,8 +26,8 @@ use crate::contract::{FatalError, Restored, Settings, SnapshotBase, Source};
 use crate::leases::CHECKPOINT_PERSISTED_FROM;
 use crate::machine::{Machine, Position};
 use crate::position::{
-    CONF_STATE, CONSISTENT_INDEX, LOWERED_FROM, STORAGE_VERSION, TERM, TERM_JUMPS, V3_AUTH_FIRST,
-    bad_row, lease_key, read_number, read_pinned,
+    CONF_STATE, CONSISTENT_INDEX, HISTORY_MARK, LOWERED_FROM, STORAGE_VERSION, TERM, TERM_JUMPS,
+    V3_AUTH_FIRST, bad_row, lease_key, read_number, read_pinned, read_u64,
 };
 use crate::stamps::StampRows;
 use crate::v2::{self, StoredTree};
@@ -127,6 +128,7 @@ impl Machine {
             consistent,
             v2_applied: if trust.v2 { consistent } else { replay_from },
             term_jumps: read_term_jumps(source)?,
+            history_mark: read_u64(&read_pinned(source, HISTORY_MARK, consistent)?).map(Mark::new),
             storage_bytes: 0,
             settings,
         };

@@ -79,6 +79,7 @@ pub(crate) fn message_out(mut message: eraftpb::Message) -> Option<raftpb::Messa
             message.reject_hint
         },
         context: message.take_context(),
+        ..raftpb::Message::default()
     })
 }
 

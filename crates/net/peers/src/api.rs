@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode};
 use membership::Release;
+use proto::history::Claim;
 use proto::raftpb::Message;
 use types::{ClusterId, NodeId};
 
@@ -157,6 +158,11 @@ pub trait PeerApi: Send + Sync + 'static {
 
     /// Returns whether a member was permanently removed.
     fn is_removed(&self, id: NodeId) -> bool;
+
+    /// Returns what this member says about its history to a peer.
+    fn claim(&self, _peer: NodeId) -> Claim {
+        Claim::Absent
+    }
 
     /// Reports which release a peer runs, before any message of that connection is passed on.
     fn release_seen(&self, id: NodeId, release: Release) {

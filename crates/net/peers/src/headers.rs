@@ -20,6 +20,8 @@ pub(crate) const MIN_CLUSTER_VERSION: HeaderName = HeaderName::from_static("x-mi
 pub(crate) const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 /// Has [`Options::fingerprint`], if the sender has one.
 const ETCH_FINGERPRINT: HeaderName = HeaderName::from_static("x-etch-fingerprint");
+/// A request for a stream has the sender's encoded [`proto::history::Claim`] in this header.
+pub(crate) const ETCH_HISTORY: HeaderName = HeaderName::from_static("x-etch-history");
 pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
 pub(crate) const RAFT_TO: HeaderName = HeaderName::from_static("x-raft-to");
 

@@ -17,6 +17,7 @@
 //! Source:     internals/peer-protocol.md.
 
 use bytes::{Buf, BytesMut};
+use proto::history::Claim;
 use proto::raftpb::{Entry, Message, MessageType};
 use types::NodeId;
 
@@ -28,18 +29,19 @@ const ENTRIES: u8 = 1;
 const APPEND: u8 = 2;
 const READ_INDEX: u8 = 3;
 
-/// Term and index after the last record of the stream, which sender and receiver both know; zero at
-/// the start of a connection.
+/// Term and index after the last record of the stream, and that record's claim, which sender and
+/// receiver both know; zero at the start of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Position {
     term: u64,
     index: u64,
+    claim: Claim,
 }
 
 impl Position {
     fn after(message: &Message) -> Self {
         let index = message.entries.last().map_or(message.index, |entry| entry.index);
-        Self { term: message.term, index }
+        Self { term: message.term, index, claim: message.claim }
     }
 }
 
@@ -65,7 +67,8 @@ impl Encoder {
         );
         let continues = message.index == self.position.index
             && message.log_term == self.position.term
-            && message.log_term == message.term;
+            && message.log_term == message.term
+            && message.claim == self.position.claim;
         if continues {
             out.push(ENTRIES);
             put_len(out, message.entries.len());
@@ -232,6 +235,7 @@ impl Decoder {
             index: self.position.index,
             entries,
             commit,
+            claim: self.position.claim,
             ..Message::default()
         };
         self.position.index += message.entries.len() as u64;

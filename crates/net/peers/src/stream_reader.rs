@@ -161,6 +161,7 @@ async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Respon
     let io = dial::connect(&*options.network.connector, url, core.shared.dial_timeout()).await?;
     let mut fields = headers::request_headers(options);
     fields.insert(headers::RAFT_TO, headers::value(&core.id.to_string()));
+    fields.insert(headers::ETCH_HISTORY, core.shared.api.claim(core.id).encode().into());
     if kind == StreamKind::Append {
         fields.insert(headers::ETCH_ACCEPTS, headers::value(headers::READ_INDEX));
     }

@@ -32,7 +32,7 @@ use consensus::{Driver, Recovered};
 use disk::Disk;
 use membership::{ClusterVersion, Member};
 use proto::raftpb::{ConfState, HardState, Snapshot};
-use types::{Bucket, ClusterId, LogIndex, NodeId};
+use types::{Bucket, ClusterId, LogIndex, NodeId, Term};
 use wal::snap::SnapStore;
 use wal::{CleanStop, Metadata, Replay, Wal, WalSnapshot};
 
@@ -41,6 +41,7 @@ use self::keys::KeysAhead;
 use self::log::OpenLog;
 use self::pair::Pair;
 use self::repair::Promises;
+use crate::history_mark::LogMark;
 use crate::options::Options;
 use crate::shared::history::ViewSource;
 
@@ -95,6 +96,7 @@ pub struct Booted {
     pub stored: joining::Stored,
     /// Where the data came from, if the cluster was restored or recovered.
     pub origin: Option<archive::Origin>,
+    pub(crate) log_mark: LogMark,
 }
 
 impl Booted {
@@ -445,6 +447,10 @@ fn assemble(
     let stored = stored::read(&machine, origin.as_ref(), &replay);
     let clean_stop = CleanStop::open(Arc::clone(&options.disk), &options.paths.wal, &replay);
 
+    let mut log_mark = LogMark { committed: machine.history_mark(), ..LogMark::default() };
+    log_mark.append(Some(Term(replay.snapshot.term)), &replay.entries);
+    log_mark.commit(stored.position.1, None);
+
     let recovered = Recovered {
         snapshot: proto::raftpb::SnapshotMetadata {
             conf_state,
@@ -481,6 +487,7 @@ fn assemble(
         found,
         stored,
         origin,
+        log_mark,
     })
 }
 

@@ -15,6 +15,7 @@
 pub mod boot;
 mod clock;
 mod feed;
+mod history_mark;
 mod host;
 mod memory_limit;
 pub mod message;

@@ -181,7 +181,7 @@ impl Steps {
             archive: archive.map(|options| {
                 (Archive::new(&all.into(), options, &host), Bases::new(&all.into(), options, &host))
             }),
-            raft: Raft::new(&all.into(), raft_end, driver, receipt),
+            raft: Raft::new(&all.into(), raft_end, driver, booted.log_mark, receipt),
             log: Log::new(&all.into(), wal, booted.clean_stop, snaps.clone(), receipt),
             fetch: Fetch::new(&all.into()),
             apply: Apply::new(&all.into(), apply_end, &host, settings, adopted, snapshot_index),

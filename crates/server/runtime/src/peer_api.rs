@@ -19,6 +19,7 @@ use membership::Release;
 use membership::json::members_to_json;
 use peers::sink::DiskSink;
 use peers::{BoxFuture, PeerApi, PeerReply, PeerRequest, SnapshotSink, StepError};
+use proto::history::Claim;
 use proto::raftpb::{Message, MessageType};
 use types::NodeId;
 
@@ -71,7 +72,9 @@ impl PeerApi for NodeApi {
         if message.to != self.shared.local.0 {
             return Err(StepError::Mismatch);
         }
-        if self.is_removed(NodeId(message.from)) {
+        // A removal in another history does not concern the sender, which would stop.
+        let from = NodeId(message.from);
+        if self.is_removed(from) && !self.claim(from).contradicts(message.claim) {
             return Err(StepError::Removed);
         }
         if message.message_type == MessageType::Prop {
@@ -95,6 +98,10 @@ impl PeerApi for NodeApi {
 
     fn is_removed(&self, id: NodeId) -> bool {
         self.shared.summary.membership().removed.contains(&id)
+    }
+
+    fn claim(&self, peer: NodeId) -> Claim {
+        self.shared.summary.claim(self.shared.local, peer)
     }
 
     fn release_seen(&self, id: NodeId, release: Release) {

@@ -13,6 +13,7 @@ use super::{
     ConfChange, ConfChangeType, ConfState, DecodeError, Entry, EntryType, HardState, Message,
     MessageType, Snapshot, SnapshotMetadata,
 };
+use crate::history::{self, Claim};
 
 /// Encodes and decodes the fields of one type. The macro `codec` defines the public functions of
 /// the type with this trait.
@@ -282,7 +283,8 @@ impl Message {
             scalars.into_iter().map(|(field, value)| wire::uint_len(field, value)).sum();
         let entries: usize = self.entries.iter().map(|entry| message_len(7, entry)).sum();
         let snapshot = self.sent_snapshot().map_or(0, |snapshot| message_len(9, snapshot));
-        scalars + entries + snapshot + wire::bytes_len(12, &self.context)
+        let claim = self.sent_claim().map_or(0, |claim| wire::uint_len(history::FIELD, claim));
+        scalars + entries + snapshot + wire::bytes_len(12, &self.context) + claim
     }
 
     /// Appends the encoding to `out`.
@@ -305,6 +307,13 @@ impl Message {
         wire::put_bytes(out, 12, &self.context);
         // The field `vote`, which etcd has since 3.6. It is always 0 in messages between members.
         wire::put_uint(out, 13, 0);
+        if let Some(claim) = self.sent_claim() {
+            wire::put_uint(out, history::FIELD, claim);
+        }
+    }
+
+    fn sent_claim(&self) -> Option<u64> {
+        (self.claim != Claim::Absent).then(|| self.claim.encode())
     }
 
     /// Decodes a value. Fields of type bytes are slices of the input. A snapshot in another message
@@ -349,6 +358,7 @@ impl Message {
             10 => self.reject = reader.boolean(tag)?,
             11 => self.reject_hint = reader.uint(tag)?,
             12 => self.context = reader.bytes(tag)?,
+            history::FIELD => self.claim = Claim::decode(reader.uint(tag)?),
             // Fields 13 and 14 have different meanings in Go and raft-rs. Messages between members
             // do not use them.
             _ => reader.skip(tag)?,

@@ -97,5 +97,6 @@ fn random_message(random: &mut crate::chaos::Random, to: u64, net: &mut Net) -> 
         reject: random.below(2) == 0,
         reject_hint: near(random, status.last_index.0),
         context: Bytes::from_static(b"12345678"),
+        ..Message::default()
     }
 }

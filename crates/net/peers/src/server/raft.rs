@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use http::{HeaderMap, Method, Request, StatusCode};
 use hyper::body::Incoming;
+use proto::history::Claim;
 use proto::raftpb::{Message, MessageType};
 use types::NodeId;
 
@@ -149,7 +150,9 @@ fn grant(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, Bo
         return refuse(StatusCode::NOT_FOUND, "invalid from");
     };
     let shared = transport.shared();
-    if shared.api.is_removed(from) {
+    // A member stops when it hears of its removal, so a removal in another history is not reported.
+    let claim = headers::text(request.headers(), &headers::ETCH_HISTORY).parse().unwrap_or(0);
+    if shared.api.is_removed(from) && !shared.api.claim(from).contradicts(Claim::decode(claim)) {
         return refuse(StatusCode::GONE, "removed member");
     }
     let Some(core) = transport.peer_core(from) else {

@@ -24,30 +24,49 @@ pub(crate) fn report_regained(local: NodeId, last: LogIndex) {
     tracing::info!(%local, %last, "this member has recovered its lost log entries");
 }
 
-/// Returns the message with which this member stops when it has committed the entries `first` to
-/// `last`, but its leader has different entries there.
-pub(crate) fn contradicted(
-    options: &Options,
-    membership: &Membership,
-    (local, leader): (NodeId, NodeId),
-    (first, last): (LogIndex, LogIndex),
-) -> String {
-    let cause = format!(
-        "the other members have lost committed log entries: {first} to {last} of member {local} \
-         differ from those of its leader {leader}. This member may hold the only copy, so its \
-         data directory is left as it is"
-    );
+/// Why a member's data does not fit its leader's.
+#[derive(Clone, Copy)]
+pub(crate) enum Divergence {
+    /// The member has committed the entries `first` to `last`, but the leader has others there.
+    Entries { leader: NodeId, first: LogIndex, last: LogIndex },
+    /// The leader's history mark shows that its cluster was bootstrapped or restored separately.
+    OtherHistory { leader: NodeId },
+}
 
-    // With `--initial-cluster-state=auto`, the next start tells the operator what to do.
-    if options.policies.is_automatic {
-        return cause;
+impl Divergence {
+    /// Returns the message with which the member `local` stops.
+    pub(crate) fn explain(
+        self,
+        options: &Options,
+        membership: &Membership,
+        local: NodeId,
+    ) -> String {
+        let cause = match self {
+            Self::Entries { leader, first, last } => format!(
+                "the other members have lost committed log entries: {first} to {last} of member \
+                 {local} differ from those of its leader {leader}"
+            ),
+            Self::OtherHistory { leader } => format!(
+                "the data of member {local} is from another cluster than that of the leader \
+                 {leader}, although their IDs are the same: one of them began empty or from a \
+                 snapshot without the other"
+            ),
+        };
+        let cause = format!(
+            "{cause}. This member may hold the only copy, so its data directory is left as it is"
+        );
+
+        // With `--initial-cluster-state=auto`, the next start tells the operator what to do.
+        if options.policies.is_automatic {
+            return cause;
+        }
+
+        let replace = manual_replacement(membership, local);
+        format!(
+            "{cause}. To continue with its data, stop the others and start it with \
+             --force-new-cluster; to continue without its data, {replace}"
+        )
     }
-
-    let replace = manual_replacement(membership, local);
-    format!(
-        "{cause}. To continue with its data, stop the others and start it with \
-         --force-new-cluster; to continue without its data, {replace}"
-    )
 }
 
 /// Returns the commands with which an operator replaces a member. The text completes a sentence of

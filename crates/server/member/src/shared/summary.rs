@@ -4,13 +4,16 @@
 //!
 //! Invariants: the copy is updated before the replicated state is unlocked.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use apply::Machine;
 use membership::Membership;
 use parking_lot::RwLock;
-use types::Revision;
+use proto::history::{Claim, Mark};
+use types::{NodeId, Revision};
+
+use crate::history_mark;
 
 /// The values as of the last entry whose effects a reader of the replicated state can see.
 pub struct Summary {
@@ -18,6 +21,7 @@ pub struct Summary {
     revision: AtomicI64,
     compacted: AtomicI64,
     has_v2_data: AtomicBool,
+    mark: OnceLock<Mark>,
 }
 
 impl Summary {
@@ -27,6 +31,7 @@ impl Summary {
             revision: machine.store().current_revision().0.into(),
             compacted: machine.store().compacted_revision().0.into(),
             has_v2_data: apply::has_v2_data(machine.v2()).into(),
+            mark: machine.history_mark().map(OnceLock::from).unwrap_or_default(),
         }
     }
 
@@ -53,10 +58,24 @@ impl Summary {
         self.has_v2_data.load(Ordering::Acquire)
     }
 
+    /// Returns the history mark.
+    pub(crate) fn mark(&self) -> Option<Mark> {
+        self.mark.get().copied()
+    }
+
+    /// Returns what the member `local` says about its history to `peer`.
+    pub fn claim(&self, local: NodeId, peer: NodeId) -> Claim {
+        history_mark::claim(self.mark(), local, peer, &self.membership())
+    }
+
     pub(crate) fn update(&self, machine: &Machine) {
         if *self.membership() != *machine.membership() {
             let copy = Arc::new(machine.membership().clone());
             *self.membership.write() = copy;
+        }
+
+        if let Some(mark) = machine.history_mark() {
+            self.mark.get_or_init(|| mark);
         }
 
         self.revision.store(machine.store().current_revision().0, Ordering::Release);

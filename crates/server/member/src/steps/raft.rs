@@ -1,5 +1,6 @@
 //! The step that owns the consensus core. It waits neither for the disk nor for apply.
 
+mod history_filter;
 mod lease_keeper;
 mod log_keeper;
 mod release_filter;
@@ -16,7 +17,8 @@ use types::{EtcdError, LogIndex, NodeId};
 use wal::WalSnapshot;
 
 use super::{FatalError, Next, Step};
-use crate::boot::lost_log;
+use crate::boot::lost_log::{self, Divergence};
+use crate::history_mark::LogMark;
 use crate::host::{Host, Observed};
 use crate::message::{
     ApplyJob, CaptureFor, LogWrite, Message, ToApply, ToArchive, ToDuties, ToLog, ToPeers, ToRaft,
@@ -25,6 +27,7 @@ use crate::receipt::Receipt;
 use crate::shared::raft_state::RaftView;
 use crate::steps::handles::RaftHandles;
 use crate::waiters::RaftEnd;
+use history_filter::{HistoryFilter, Verdict};
 use lease_keeper::LeaseKeeper;
 use log_keeper::{LogKeeper, Retention};
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
@@ -35,6 +38,9 @@ use ticker::Ticker;
 /// clients are told that the outcome is unknown only after this many election timeouts. They may be
 /// told earlier if the former leader has exited or was removed.
 const SETTLE_TIMEOUTS: u32 = 3;
+/// A member stops if it hears from the leader of another history after this many election timeouts
+/// without a leader of its own. By then, its own side would have elected one if it had a quorum.
+const RIVAL_TIMEOUTS: u32 = 3;
 
 /// Passes inputs and ticks to the consensus core, and executes its effects.
 pub struct Raft {
@@ -64,10 +70,15 @@ pub struct Raft {
     /// When the leader last changed or was lost. `SETTLE_TIMEOUTS` election timeouts later, the
     /// proposals that were probably lost in the change are failed, and this field is cleared.
     leader_changed_at: Option<Instant>,
+    /// Since when this member has had no leader; `None` while it has one.
+    leaderless_since: Option<Instant>,
+    /// The leader of another history, because of which this member must stop.
+    rival: Option<NodeId>,
     /// `None` unless this member leads.
     lease_keeper: Option<LeaseKeeper>,
     log_keeper: LogKeeper,
     release_filter: ReleaseFilter,
+    history_filter: HistoryFilter,
     slow_log: SlowLog,
 }
 
@@ -113,6 +124,14 @@ impl Step for Raft {
             }
         };
 
+        if let Input::Message(message) = &input {
+            match self.history_filter.incoming(&self.shared, &self.driver, message) {
+                Verdict::Accept => {}
+                Verdict::Ignore => return,
+                Verdict::RivalLeads => return self.rival_leads(NodeId(message.from)),
+            }
+        }
+
         // A peer's message is ignored if its sender is unknown (see `is_stranger`), or if it
         // forwards only v2 writes while some member cannot apply them. If the message also has
         // other entries, `drop_forwarded_v2_writes` removes the v2 writes, and the rest goes on.
@@ -136,10 +155,15 @@ impl Step for Raft {
             _ => {}
         }
 
+        self.history_filter.mark_proposal(&self.shared, &mut input);
         self.driver.step(input);
     }
 
     fn run(&mut self, host: &dyn Host) -> Result<Next, FatalError> {
+        if let Some(leader) = self.rival {
+            return Err(self.diverged(Divergence::OtherHistory { leader }));
+        }
+
         let now = self.shared.clock.now();
         self.wake(now);
         self.truncate_log(now);
@@ -201,10 +225,26 @@ impl Raft {
         !is_known && membership.voters().any(|voter| voter.id == self.shared.local)
     }
 
+    fn rival_leads(&mut self, leader: NodeId) {
+        let deadline = |since| since + RIVAL_TIMEOUTS * self.election_timeout;
+        if self.leaderless_since.is_some_and(|since| deadline(since) <= self.shared.clock.now()) {
+            self.rival = Some(leader);
+        }
+    }
+
+    /// Returns the error that stops a member whose data the leader lacks. The member's files may
+    /// hold the only copy, so they are left unchanged.
+    fn diverged(&self, divergence: Divergence) -> FatalError {
+        let RaftHandles { raft, options, summary, local, .. } = &self.shared;
+        raft.set_diverged();
+        FatalError(divergence.explain(options, &summary.membership(), *local))
+    }
+
     pub(super) fn new(
         shared: &RaftHandles,
         waiters: RaftEnd,
         mut driver: Driver,
+        log_mark: LogMark,
         receipt: Receipt,
     ) -> Self {
         let now = shared.clock.now();
@@ -230,9 +270,12 @@ impl Raft {
             snapshot_record: None,
             offered: None,
             leader_changed_at: None,
+            leaderless_since: Some(now),
+            rival: None,
             lease_keeper: None,
             log_keeper,
             release_filter: ReleaseFilter::default(),
+            history_filter: HistoryFilter::new(log_mark),
             slow_log: SlowLog::new(shared.options.timing.election_timeout(), now),
         }
     }
@@ -245,7 +288,8 @@ impl Raft {
 
     /// Executes the effects that raft has produced from its inputs.
     fn work(&mut self, host: &dyn Host) -> Result<(), FatalError> {
-        let effects = self.driver.drain();
+        let mut effects = self.driver.drain();
+        self.history_filter.outgoing(&self.shared, self.driver.committed(), &mut effects);
 
         // The only member of a cluster knows that its state is current without asking a quorum.
         // With a second member, that is no longer true. So `sole_member` is updated before the
@@ -450,19 +494,8 @@ impl Raft {
                 Effect::RegainedEntries { last } => {
                     lost_log::report_regained(self.shared.local, last);
                 }
-                // The leader lacks entries that this member knows to be committed. This member's
-                // files may hold the only copy, so this member stops and leaves its files
-                // unchanged.
                 Effect::CommittedConflict { leader, first, last } => {
-                    self.shared.raft.set_diverged();
-                    let membership = self.shared.summary.membership();
-                    let members = (self.shared.local, leader);
-                    return Err(FatalError(lost_log::contradicted(
-                        &self.shared.options,
-                        &membership,
-                        members,
-                        (first, last),
-                    )));
+                    return Err(self.diverged(Divergence::Entries { leader, first, last }));
                 }
             }
         }
@@ -503,6 +536,7 @@ impl Raft {
         if leader == before {
             return;
         }
+        self.leaderless_since = leader.is_none().then_some(now);
         if let Some(leader) = leader {
             tracing::info!(%local, %term, %leader, "leader elected");
             self.shared.raft.leader_found(leader, self.shared.clock.as_ref());

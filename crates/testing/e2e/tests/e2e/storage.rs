@@ -12,6 +12,7 @@ mod mount_points;
 mod old_database;
 #[cfg(feature = "slow")]
 mod repair;
+mod second_bootstrap;
 #[cfg(feature = "real")]
 mod wal_dir;
 #[cfg(feature = "real")]

@@ -63,6 +63,12 @@ impl Driver {
     fn verdict(&self, candidate: NodeId, term: Term, end: LogEnd) -> Verdict {
         let log_check = &self.log_check;
 
+        // Raft prefers a later last term to a longer log. But a log that ends before this member's
+        // commit index lacks committed entries, so its terms are from another history.
+        if end.index < self.node.committed() {
+            return Verdict::Refuse;
+        }
+
         // Two cases are safe even after a loss of data. If this member has already voted for the
         // candidate in this term, the same vote again changes nothing. If this member leads, it was
         // elected after its start, and has every entry that was committed up to its term. So raft's
