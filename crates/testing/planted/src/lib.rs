@@ -118,6 +118,10 @@ pub enum Bug {
     CopyTrusted,
     /// A member ignores that others know a later state of its cluster.
     OldVolumeTrusted,
+    /// A member accepts raft messages from another history.
+    MarkIgnored,
+    /// No leader marks its history.
+    MarkNeverAdded,
 }
 
 impl Bug {

@@ -52,11 +52,14 @@ pub enum Shape {
     Auto,
     /// Such machines, whose volumes are copied, rolled back, moved and damaged.
     Volumes,
+    /// Three or five machines without `auto`. A majority loses its volumes and bootstraps again,
+    /// and the other members return at any moment.
+    Reinstalled,
 }
 
 impl Shape {
     /// All kinds of clusters with their names.
-    pub const ALL: [(&'static str, Self); 14] = [
+    pub const ALL: [(&'static str, Self); 15] = [
         ("any", Self::Any),
         ("single", Self::Single),
         ("three", Self::Three),
@@ -71,6 +74,7 @@ impl Shape {
         ("renewals", Self::Renewals),
         ("auto", Self::Auto),
         ("volumes", Self::Volumes),
+        ("reinstalled", Self::Reinstalled),
     ];
 }
 
@@ -191,21 +195,14 @@ impl Config {
             | Shape::Elections
             | Shape::Renewals => 3,
             Shape::Pair => 2,
-            Shape::OldDirectory | Shape::Damage | Shape::Auto => {
+            Shape::OldDirectory | Shape::Damage | Shape::Auto | Shape::Reinstalled => {
                 [3, 3, 3, 5][rng.random_range(0..4)]
             }
         };
         let membership = match shape {
             Shape::Any | Shape::Tight | Shape::OldDirectory | Shape::Damage => rng.random_bool(0.5),
-            Shape::Single
-            | Shape::Three
-            | Shape::Long
-            | Shape::Stalls
-            | Shape::Elections
-            | Shape::Renewals
-            | Shape::Auto
-            | Shape::Volumes => false,
             Shape::Changing | Shape::Pair => true,
+            _ => false,
         };
         let is_long = rng.random_ratio(1, 16);
         let slowdown = if is_long { 6 } else { 1 };
@@ -247,6 +244,7 @@ impl Config {
             Shape::Volumes => {
                 Self { tick_us: 100_000, election_ticks: 10, pre_vote: true, ..config }
             }
+            Shape::Reinstalled => Self { tick_us: 100_000, election_ticks: 10, ..config },
             _ => config,
         }
     }

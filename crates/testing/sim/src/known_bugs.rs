@@ -61,6 +61,8 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::LiveMemberReplaced, "made up", "duplicate name", "replacement"),
     KnownBug(Bug::CopyTrusted, "etch", "copied volumes", "original unharmed"),
     KnownBug(Bug::OldVolumeTrusted, "etch", "old volumes", "one history"),
+    KnownBug(Bug::MarkIgnored, "etch 0.6", "second bootstrap", "one history"),
+    KnownBug(Bug::MarkNeverAdded, "etch 0.6", "second bootstrap", "majority serves"),
 ];
 
 impl KnownBug {
@@ -71,6 +73,7 @@ impl KnownBug {
         let shape = match bug {
             Bug::BootstrapWithoutAll | Bug::ReusedMemberId | Bug::LiveMemberReplaced => Shape::Auto,
             Bug::CopyTrusted | Bug::OldVolumeTrusted => Shape::Volumes,
+            Bug::MarkIgnored | Bug::MarkNeverAdded => Shape::Reinstalled,
             _ => Shape::Any,
         };
         let result = run(&Config::new(seed, shape).with_plant(*bug));

@@ -20,7 +20,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "\
 usage: sim [--seeds N | --hours H | --seed S] [--from S] [--threads N] [--outside-only] [--trace]
-           [--shape any|single|three|changing|pair|old-directory|damage|long|tight|stalls|elections|renewals|auto|volumes]
+           [--shape any|single|three|changing|pair|old-directory|damage|long|tight|stalls|elections|renewals|auto|volumes|reinstalled]
            [--plant BUG]
 docs/internals/simulation.md lists the bugs. Only `.ci/planted` can run them.";
 

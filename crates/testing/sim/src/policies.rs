@@ -11,8 +11,8 @@ use crate::{Config, Shape};
 
 /// Returns the policies of all members. A run has small quotas if its members disarm alarms.
 pub(crate) fn of(config: &Config) -> Policies {
-    if config.shape == Shape::Volumes {
-        return Policies { is_automatic: true, ..Policies::default() };
+    if matches!(config.shape, Shape::Volumes | Shape::Reinstalled) {
+        return Policies { is_automatic: config.shape == Shape::Volumes, ..Policies::default() };
     }
     let rng = &mut StdRng::seed_from_u64(config.seed ^ 0xd0_71e5);
     let mut interval = |one_in| {

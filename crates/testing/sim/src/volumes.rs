@@ -5,14 +5,17 @@
 mod incidents;
 mod machine;
 mod operator;
+mod reinstalled;
 mod transport;
+
+use std::collections::BTreeSet;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use self::machine::Machine;
 use crate::trace::Trace;
-use crate::{Config, Outcome, Stats, Violation};
+use crate::{Config, Outcome, Shape, Stats, Violation};
 
 /// All machines advance by this many microseconds at a time.
 const STEP_US: u64 = 25_000;
@@ -30,6 +33,10 @@ pub(crate) struct Sites {
     requests: u64,
     /// The last acknowledged write of each site; 0 if the site may have lost it.
     acknowledged: [u64; 2],
+    /// The writes without a response. They may still take effect after a later write.
+    abandoned: BTreeSet<u64>,
+    /// How many raft messages in a thousand are lost.
+    loss: u32,
     trace: Trace,
     stats: Stats,
 }
@@ -37,8 +44,19 @@ pub(crate) struct Sites {
 impl Sites {
     pub(crate) fn new(config: Config) -> Self {
         let (rng, trace) = (StdRng::seed_from_u64(config.seed), Trace::new(config.verbose));
-        let (now_us, machines, requests, acknowledged, stats) = Default::default();
-        Self { config, rng, now_us, machines, requests, acknowledged, trace, stats }
+        let (now_us, machines, requests, acknowledged, abandoned, stats) = Default::default();
+        Self {
+            config,
+            rng,
+            now_us,
+            machines,
+            requests,
+            acknowledged,
+            abandoned,
+            loss: 0,
+            trace,
+            stats,
+        }
     }
 
     pub(crate) fn outcome(mut self) -> Outcome {
@@ -51,10 +69,18 @@ impl Sites {
             self.now_us += STEP_US;
             for index in 0..self.machines.len() {
                 self.run_process(index)?;
-                self.supervise(index)?;
+                if self.is_automatic() {
+                    self.supervise(index)?;
+                } else {
+                    self.supervise_with_flags(index)?;
+                }
             }
         }
         Ok(())
+    }
+
+    fn is_automatic(&self) -> bool {
+        self.config.shape == Shape::Volumes
     }
 
     fn log(&mut self, text: String) {

@@ -83,7 +83,7 @@ pub(crate) struct World {
 /// # Errors
 /// The violated invariant, with the configuration that repeats the run.
 pub fn run(config: &Config) -> Result<Outcome, Box<Failure>> {
-    let (result, outcome) = if config.shape == Shape::Volumes {
+    let (result, outcome) = if matches!(config.shape, Shape::Volumes | Shape::Reinstalled) {
         let mut sites = Sites::new(config.clone());
         (guarded(config, || sites.run()), sites.outcome())
     } else {

@@ -96,6 +96,14 @@ fn invariants_hold_with_outdated_copied_moved_and_corrupt_volumes() {
 }
 
 #[test]
+fn a_second_bootstrap_keeps_its_writes_when_old_members_return() {
+    let total = check(Shape::Reinstalled, 0..40);
+    for name in ["returns after a write", "returns before any write", "old members stop"] {
+        assert!(total.get(name) >= 5, "too few of \"{name}\":\n{total}");
+    }
+}
+
+#[test]
 fn automatic_membership_replaces_members_that_lose_their_volumes() {
     let total = check(Shape::Auto, 0..60);
     for name in

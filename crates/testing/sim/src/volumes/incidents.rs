@@ -18,6 +18,10 @@ const DETECTION_US: u64 = 2 * SECOND_US;
 
 impl Sites {
     pub(crate) fn run(&mut self) -> Checked {
+        if !self.is_automatic() {
+            return self.reinstall();
+        }
+
         self.grow(self.config.members)?;
         let mut backups = Vec::new();
         for _ in 0..INCIDENTS {
@@ -228,7 +232,7 @@ impl Sites {
     }
 
     /// Gives all machines of a site its member list, from their next start on.
-    fn list(&mut self, site: usize) {
+    pub(super) fn list(&mut self, site: usize) {
         let machines = self.machines.iter().filter(|it| it.site == site);
         let listed: Listed =
             machines.map(|it| (it.own.name.clone(), it.own.peer_urls.clone())).collect();
@@ -243,7 +247,7 @@ impl Sites {
         chosen
     }
 
-    fn begin(&mut self, incident: &'static str, machines: &[usize]) {
+    pub(super) fn begin(&mut self, incident: &'static str, machines: &[usize]) {
         self.stats.add(incident, 1);
         self.log(format!("{incident} {machines:?}"));
     }

@@ -22,7 +22,7 @@ use crate::machines::volume;
 use crate::members::Member;
 use crate::process::{Pending, Process, poll_once};
 
-type Started<T = Phase> = Result<T, Box<dyn Error>>;
+pub(super) type Started<T = Phase> = Result<T, Box<dyn Error>>;
 
 pub(super) struct Machine {
     pub(super) site: usize,
@@ -33,6 +33,8 @@ pub(super) struct Machine {
     pub(super) phase: Phase,
     /// Machines reach each other if this is equal.
     pub(super) is_cut_off: bool,
+    /// Whether it has responded to a read since its volume was last replaced.
+    pub(super) has_served: bool,
     /// What it last reported to the operator.
     pub(super) reason: String,
     /// When it starts, or begins its next round.
@@ -68,8 +70,9 @@ impl Machine {
     pub(super) fn new(site: usize, number: usize, network: u64, disk: SimDisk) -> Self {
         let peer_urls = vec![format!("http://m{number}.net{network}:2380")];
         let own = Identity { id: NodeId(0), name: format!("m{number}"), peer_urls };
-        let (listed, orders, is_cut_off, reason, due_us) = Default::default();
-        Self { site, own, listed, orders, disk, phase: Phase::Down, is_cut_off, reason, due_us }
+        let (listed, orders, is_cut_off, has_served, reason, due_us) = Default::default();
+        let phase = Phase::Down;
+        Self { site, own, listed, orders, disk, phase, is_cut_off, has_served, reason, due_us }
     }
 
     pub(super) fn running(&mut self) -> Option<&mut Running> {
@@ -87,7 +90,7 @@ impl Machine {
         Resident::new(self.own.clone(), self.listed.clone(), self.orders.clone(), offer)
     }
 
-    fn member(&self, runs: u64) -> Member {
+    pub(super) fn member(&self, runs: u64) -> Member {
         let unused =
             BootstrapData { local: self.own.id, cluster_id: ClusterId(0), members: Vec::new() };
         Member {
@@ -231,6 +234,17 @@ impl Sites {
         };
         let Checking { mut booted, peers, .. } = *checking;
         booted.take_precautions(precautions);
+        self.run_member(index, booted, &peers)
+    }
+
+    /// Starts the process of a machine whose data has passed its checks.
+    pub(super) fn run_member(
+        &mut self,
+        index: usize,
+        booted: Booted,
+        peers: &[membership::Member],
+    ) -> Started {
+        let machine = &self.machines[index];
         let known = peers.iter().chain(booted.machine.membership().members.values());
         let running = Running {
             addresses: known.map(|it| (it.id, it.peer_urls.clone())).collect(),

@@ -46,10 +46,13 @@ impl Sites {
         let value = self.requests + 1;
         let responses =
             self.request(&[index], &Request::Put { key: 0, value: value.to_string(), lease: 0 })?;
+        if responses.is_empty() {
+            self.abandoned.insert(value);
+        }
         Ok(responses.first().map(|_| value))
     }
 
-    fn read_all(&mut self, site: usize) -> Checked<Vec<usize>> {
+    pub(super) fn read_all(&mut self, site: usize) -> Checked<Vec<usize>> {
         let responses = self.request(&self.site(site), &Request::Read { key: 0 })?;
         for (index, response) in &responses {
             let ClientResponse::Read { value, .. } = response else { unreachable!("{response:?}") };
@@ -57,12 +60,15 @@ impl Sites {
                 value.as_ref().and_then(|it| it.parse().ok()).unwrap_or(0),
                 self.acknowledged[site],
             );
-            if found < expected {
+            if found < expected && !self.abandoned.contains(&found) {
                 return Err(Violation::new(
                     "one history",
                     format!("{index} serves write {found} after {expected}"),
                 ));
             }
+        }
+        for (index, _) in &responses {
+            self.machines[*index].has_served = true;
         }
         Ok(responses.into_iter().map(|it| it.0).collect())
     }

@@ -12,6 +12,7 @@ use member::steps::Next;
 use member::{Host as _, Shared};
 use membership::{Etch, Release};
 use proto::raftpb;
+use rand::Rng as _;
 use types::{LogIndex, NodeId};
 
 use super::machine::{Phase, Running};
@@ -70,7 +71,12 @@ impl Sites {
         let (machine, mut outgoing) = (&mut self.machines[index], Vec::new());
         if let Some(Err(fault)) = machine.running().map(|it| it.work(self.now_us, &mut outgoing)) {
             let ending = machine.running().and_then(|it| hello::divergence(it.shared()));
-            self.end(index, ending.ok_or_else(|| Violation::new("fault", fault))?);
+            let ending = ending.ok_or_else(|| Violation::new("fault", &fault))?;
+            if self.is_automatic() {
+                self.end(index, ending);
+            } else {
+                self.stop_diverged(index, fault)?;
+            }
         }
         for message in outgoing {
             let Some(Running { addresses, .. }) = self.machines[index].running() else { break };
@@ -112,6 +118,9 @@ impl Sites {
                 .send(Input::SnapshotSent { to: id, ok: to.is_some() }.into());
         }
         let Some(to) = to else { return Ok(()) };
+        if self.loss > 0 && self.rng.random_ratio(self.loss, 1_000) {
+            return Ok(());
+        }
         if self.machines[to].site != self.machines[from].site {
             return Err(Violation::new(
                 "original unharmed",
