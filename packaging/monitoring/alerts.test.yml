@@ -6,6 +6,7 @@ tests:
     input_series:
       - {series: 'up{job="feed-fetcher"}', values: 1x30 0x60}
       - {series: 'up{job="etcd-backup"}', values: 1x30 0x60}
+      - {series: 'up{job="etcd/backup-exporter"}', values: 1x30 0x60}
       - {series: 'up{job="etcd/default/never-started"}', values: 0x90}
       - {series: 'up{job="prodetcd"}', values: 1x30 0x60}
       - {series: 'etcd_server_has_leader{job="prodetcd"}', values: 1x30 stale}

@@ -5,7 +5,7 @@ groups:
       # Names such as feed-fetcher and etcd-backup match too, so an unusual name counts only if the job has had a member.
       - alert: EtcdMemberDown
         expr: >-
-          up{job=~"(kube-)?etc[dh](/.*)?"} == 0
+          up{job=~"(kube-)?etc[dh]|etcd/.+/.+"} == 0
           or (up{job=~".*etc[dh].*"} == 0 and on (job) last_over_time(etcd_server_has_leader[1d]))
         for: 3m
         labels: {severity: critical}

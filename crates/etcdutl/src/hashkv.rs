@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::{Call, Command, ElapsedTime, Flag, Stop};
-use offline::{CompleteFile, Value, lag_of, print_report, require_format};
+use offline::{CompleteFile, Value, print_report, require_format};
 use types::Revision;
 
 pub(crate) const COMMAND: Command = Command::new(
@@ -27,7 +27,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     let path = Path::new(path);
     crate::lock::wait_until_free(call, path)?;
 
-    let file = CompleteFile::new(path, &lag_of(path)?)?;
+    let file = CompleteFile::new(path)?;
     let reply = ElapsedTime::show("hashing")
         .during(datadir::hash_kv(file.path(), Revision(call.flags.number("rev"))));
     let reply = reply.map_err(|error| Stop::error(1, error))?;

@@ -51,6 +51,11 @@ fn run(call: &Call) -> Result<(), Stop> {
     let mut found = Vec::new();
     for argument in &call.arguments {
         let (path, wal_dir) = source(Path::new(argument));
+        if wal_dir.is_some() && path.is_file() {
+            let text =
+                format!("{} is a file; give the data directory before =WAL_DIR", path.display());
+            return Err(Stop::error(128, text));
+        }
 
         // A member's database file is complete only with its WAL.
         let path = match offline::lag_of(&path)? {

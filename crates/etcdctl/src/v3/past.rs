@@ -86,11 +86,8 @@ impl Source {
         }
         let hint = "--from takes a snapshot file, file:///DIR or s3://BUCKET/PREFIX";
         let path = Path::new(session.call.flags.text("from").unwrap_or_default());
-        let lag = offline::lag_of(path)?;
-        let file = CompleteFile::new(path, &lag)?;
-        let source = Self::of_file(file.path()).map_err(|stop| stop.with_hint(hint))?;
-        offline::warn_of_missing_wal(path, &lag);
-        Ok(source)
+        let file = CompleteFile::new(path)?;
+        Self::of_file(file.path()).map_err(|stop| stop.with_hint(hint))
     }
 
     /// Returns the source and revision of the requested state. Revision 0 means the cluster's

@@ -39,6 +39,7 @@ pub(crate) enum BadReply {
 /// The documents that S3 sends, by their root element.
 #[derive(Deserialize)]
 enum Document {
+    #[serde(alias = "ListBucketV2Result", alias = "ListObjectsV2Output")]
     ListBucketResult(Page),
     Error {},
     /// Some S3-compatible servers send this in place of an empty body.
@@ -46,11 +47,14 @@ enum Document {
     PutObjectResponse {},
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
 struct Page {
+    #[serde(default)]
     prefix: String,
-    is_truncated: bool,
+    /// Every listing has this field. Servers differ in its case.
+    is_truncated: String,
+    #[serde(default)]
     next_continuation_token: String,
 }
 
@@ -103,7 +107,8 @@ impl Page {
 
         // `object_store` continues exactly if there is a token, even one that it has just used.
         let next = &self.next_continuation_token;
-        let is_stuck = if next.is_empty() { self.is_truncated } else { next == token };
+        let is_truncated = self.is_truncated.eq_ignore_ascii_case("true");
+        let is_stuck = if next.is_empty() { is_truncated } else { next == token };
         if is_stuck { Err(BadReply::Truncated) } else { Ok(()) }
     }
 }
@@ -195,7 +200,7 @@ mod tests {
              <CommonPrefixes><Prefix>a&amp;b/c/</Prefix></CommonPrefixes>\
              <IsTruncated>false</IsTruncated><NextContinuationToken/></ListBucketResult>"
         ));
-        assert!(passes(&page("<Prefix/>")));
+        assert!(passes(&page("<Prefix/><IsTruncated>False</IsTruncated>")));
         assert!(passes(&page(
             "<IsTruncated>true</IsTruncated><NextContinuationToken>2</NextContinuationToken>"
         )));
@@ -207,10 +212,13 @@ mod tests {
             "<Error><Code>InternalError</Code></Error>",
             "<ListAllMyBucketsResult/>",
             "<ListBucketResult><Prefix/>",
-            &page("<Prefix>other/</Prefix>"),
+            "<ListBucketResult/>",
+            &page("<NextMarker>a</NextMarker>"),
+            &page("<IsTruncated>True</IsTruncated>"),
+            &page("<Prefix>other/</Prefix><IsTruncated>false</IsTruncated>"),
             &page("<IsTruncated>true</IsTruncated><NextMarker>a</NextMarker>"),
             &page("<IsTruncated>true</IsTruncated><NextContinuationToken/>"),
-            &page("<NextContinuationToken>1</NextContinuationToken>"),
+            &page("<IsTruncated/><NextContinuationToken>1</NextContinuationToken>"),
         ] {
             assert!(!passes(body), "{body}");
         }

@@ -5,6 +5,8 @@
 //!
 //! Never:      locks or changes a file of the member, which may be running.
 
+mod foreign;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use apply::Settings;
 use bolt::Bolt;
 use osdisk::OsDisk;
 use proto::entry::{EntryPayload, decode_payload};
+use proto::mvccpb::KeyValue;
 use proto::raftpb::{Entry, EntryType};
 use types::{ClusterId, LogIndex};
 use wal::{CleanStop, Wal};
@@ -30,8 +33,8 @@ pub enum Lag {
     None,
     /// The WAL has requests that the file lacks.
     Behind(Tail),
-    /// There is no WAL next to the file to compare it with. The file was copied out of its data
-    /// directory, or its member has a separate WAL directory.
+    /// The file has no WAL of its own next to it. It was copied out of its data directory or into
+    /// another one, or its member has a separate WAL directory.
     NoWal,
 }
 
@@ -47,11 +50,11 @@ pub struct Tail {
 }
 
 /// How far a database has got in its log.
-#[derive(Clone, Copy)]
 struct Position {
     index: LogIndex,
     /// The cluster of the log; only etch records it in the database.
     cluster: Option<ClusterId>,
+    newest_put: Option<KeyValue>,
 }
 
 impl Lag {
@@ -122,7 +125,8 @@ impl Position {
         database::read_one_commit(&OsDisk, file, |reader| {
             let rows = Rows(reader.view());
             let (index, _) = rows.position()?;
-            Ok(Self { index, cluster: rows.v2_position()?.map(|it| it.cluster_id) })
+            let cluster = rows.v2_position()?.map(|it| it.cluster_id);
+            Ok(Self { index, cluster, newest_put: rows.newest_put()? })
         })
     }
 }
@@ -140,7 +144,8 @@ fn source(member_dir: &Path) -> Source {
     Source::in_member_dir(Arc::new(OsDisk), member_dir, None)
 }
 
-fn compare(member_dir: &Path, Position { index, cluster }: Position) -> Result<Lag, BackupError> {
+fn compare(member_dir: &Path, position: Position) -> Result<Lag, BackupError> {
+    let Position { index, cluster, newest_put } = position;
     let source = source(member_dir);
     let past = match read_log(&source, index) {
         Ok(past) => past,
@@ -149,19 +154,27 @@ fn compare(member_dir: &Path, Position { index, cluster }: Position) -> Result<L
         Err(error) => return Err(error),
     };
 
-    // An old log stays in the data directory when a member is given a `--wal-dir`.
-    let is_other_cluster = cluster.is_some_and(|cluster| cluster != past.metadata.cluster_id);
-    if is_other_cluster || past.last_index() < index {
+    // An old log stays in the data directory when a member is given a `--wal-dir`, and operators
+    // put a backup in the place of the file. Replaying such a log would mix two histories.
+    let is_foreign = cluster.is_some_and(|cluster| cluster != past.metadata.cluster_id)
+        || past.last_index() < index
+        || newest_put.is_some_and(|pair| foreign::lacks_put(&past, index, &pair));
+    if is_foreign {
         return Ok(Lag::NoWal);
     }
 
-    let later = past.entries.iter().filter(|entry| entry.index > index.0);
-    let missing: Vec<_> = later.filter(|entry| is_write(entry)).cloned().collect();
-    if missing.is_empty() {
+    // Go's files have no v2 keys at all, so they also lack the earlier v2 writes.
+    let is_from_go = cluster.is_none();
+    let is_missing = |entry: &&Entry| {
+        is_write(entry) && (entry.index > index.0 || (is_from_go && !is_v3(entry)))
+    };
+    let missing: Vec<_> = past.entries.iter().filter(is_missing).cloned().collect();
+    let lacks_tree = is_from_go && tree::base(&past)?.v2.as_ref().is_some_and(apply::has_v2_data);
+    if missing.is_empty() && !lacks_tree {
         return Ok(Lag::None);
     }
 
-    let committed = missing.partition_point(|entry| entry.index <= past.commit.0);
+    let committed = missing.partition_point(|entry| entry.index <= past.commit.max(index).0);
     Ok(Lag::Behind(Tail {
         member_dir: member_dir.into(),
         requests: missing.len(),

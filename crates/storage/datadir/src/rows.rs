@@ -14,6 +14,8 @@ use bytes::Bytes;
 use disk::Disk;
 use mvcc::{HashReply, History, HistoryError, Restorer, Run, Store};
 use osdisk::OsDisk;
+use prost::Message as _;
+use proto::mvccpb::KeyValue;
 use proto::stamp::Stamp;
 use types::{Bucket, ClusterId, LogIndex, Op, RevKey, Revision, Term};
 
@@ -83,6 +85,19 @@ impl Rows {
             }
         }
         Ok(newest)
+    }
+
+    /// Returns a pair that the newest revision has put. `None` if that revision only deletes, or
+    /// was made by a restore, or has been compacted away.
+    pub(crate) fn newest_put(&self) -> Result<Option<KeyValue>, BackupError> {
+        let mut found = None;
+        let from = RevKey::new(self.revision()?, 0).to_live();
+        self.0.scan(Bucket::Key.name(), &from, &mut |_, value| {
+            // Neither a tombstone nor the row of a restore has a version.
+            found = KeyValue::decode(value).ok().filter(|pair| pair.version > 0);
+            if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        Ok(found)
     }
 
     /// Returns the lowest stored revision that is at least `revision`. `None` if there is no row

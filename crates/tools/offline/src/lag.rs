@@ -15,12 +15,14 @@ pub struct CompleteFile {
 }
 
 impl CompleteFile {
-    /// Completes `file`, whose lag [`lag_of`] has found.
+    /// Completes `file` from its WAL, or warns that it has none.
     ///
     /// # Errors
     /// The member's files cannot be read, or the copy cannot be written.
-    pub fn new(file: &Path, lag: &Lag) -> Result<Self, Stop> {
-        let Lag::Behind(tail) = lag else { return Ok(Self { path: file.into(), _scratch: None }) };
+    pub fn new(file: &Path) -> Result<Self, Stop> {
+        let lag = lag_of(file)?;
+        warn_of_missing_wal(file, &lag);
+        let Lag::Behind(tail) = &lag else { return Ok(Self { path: file.into(), _scratch: None }) };
 
         let scratch = Scratch::new()?;
         let path = scratch.path("db");

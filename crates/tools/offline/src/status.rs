@@ -6,7 +6,7 @@ use cli::{Call, ElapsedTime, Stop, human_size};
 use datadir::SnapshotSummary;
 
 use crate::report::{Value, print_report, require_format};
-use crate::{BAD_ARGUMENTS, CompleteFile, failed, lag_of};
+use crate::{BAD_ARGUMENTS, CompleteFile, failed};
 
 /// Prints what a saved database contains.
 ///
@@ -21,7 +21,7 @@ pub fn status(call: &Call) -> Result<(), Stop> {
     SnapshotSummary::require_file(path).map_err(failed)?;
     require_format(call)?;
 
-    let file = CompleteFile::new(path, &lag_of(path)?)?;
+    let file = CompleteFile::new(path)?;
     let summary = ElapsedTime::show("reading").during(SnapshotSummary::read(file.path()));
     print_report(call, &values(summary.map_err(failed)?))
 }

@@ -29,7 +29,7 @@ pub(super) const COMMAND: Command =
 
 /// How long the members get to confirm that they are current. It covers an election.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
-/// Each endpoint is asked this much later than the one before it, so that the first is preferred.
+/// Each endpoint is asked up to this much later than the one before it, so that the first is preferred.
 const HEAD_START: Duration = Duration::from_millis(250);
 
 fn run(call: &Call) -> Result<(), Stop> {
@@ -87,7 +87,7 @@ async fn choose_member(client: &Client, timeout: Duration) -> Client {
 /// acknowledged before this call.
 async fn current_member(client: &Client, timeout: Duration) -> Option<String> {
     let confirm = async |(position, endpoint): (u32, String)| {
-        tokio::time::sleep(HEAD_START * position).await;
+        tokio::time::sleep(HEAD_START.min(timeout / 20) * position).await;
         let request = RangeRequest { key: "\0".into(), count_only: true, ..Default::default() };
         client.only(&endpoint).range(request).await.ok().map(|_| endpoint)
     };
@@ -101,7 +101,10 @@ async fn newest_member(client: &Client, timeout: Duration) -> Option<String> {
     let client = client.with_time_limit(Some(timeout));
     let ask = async |endpoint: String| {
         let status = client.only(&endpoint).status(StatusRequest::default()).await.ok()?;
-        Some((status.raft_applied_index, endpoint))
+
+        // A learner of etcd 3.4 refuses to send a snapshot.
+        let refuses = status.is_learner && status.version.starts_with("3.4.");
+        (!refuses).then_some((status.raft_applied_index, endpoint))
     };
     let responses = join_all(client.endpoints().into_iter().map(ask)).await;
     let newest = responses.into_iter().flatten().min_by_key(|(applied, _)| Reverse(*applied));

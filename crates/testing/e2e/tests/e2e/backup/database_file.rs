@@ -132,6 +132,42 @@ fn a_restore_fails_on_a_corrupt_wal_and_warns_of_a_missing_one() {
 }
 
 #[test]
+fn a_backup_beside_the_wal_of_another_history_is_restored_alone() {
+    let sandbox = Sandbox::new("etcdutl-foreign-wal");
+    let spec = sandbox.member(Ours, "m");
+    let db = sandbox.directory.path().join(DB);
+    let run_with = |keys: &[&str]| {
+        let mut etcd = spec.start();
+        keys.iter().for_each(|key| drop(etcd.etcdctl().ok(&["put", key, "v"])));
+        etcd.terminate();
+    };
+    run_with(&["old"]);
+    let backup = fs::read(&db).unwrap();
+    fs::remove_dir_all(spec.data_dir()).unwrap();
+    run_with(&["a", "b", "c", "d"]);
+    fs::write(&db, backup).unwrap();
+
+    let status = sandbox.run(OurEtcdutl, &["snapshot", "status", DB]);
+    assert!(status.stderr.contains("may lack recent writes"), "{status:?}");
+    stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=restored"]);
+    let data_dir = sandbox.directory.join("restored").display().to_string();
+    assert_eq!(keys(&spec.set("data-dir", data_dir).start()).1, 1);
+}
+
+#[cfg(feature = "real")]
+#[test]
+fn the_v2_keys_of_a_stopped_go_member_are_restored() {
+    let sandbox = Sandbox::new("etcdutl-go-v2");
+    let mut etcd = sandbox.member_with_v2(Program::GoEtcd34, "m").start();
+    v2::put(etcd.client(), "early", "value=v");
+    etcd.connect().put("late", "v");
+    etcd.terminate();
+
+    stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=restored.etcd"]);
+    assert!(v2::exists(sandbox.member_with_v2(Ours, "restored").start().client(), "early"));
+}
+
+#[test]
 fn an_uncommitted_delete_in_the_wal_is_reported() {
     let sandbox = Sandbox::new("etcdutl-uncommitted");
     let options = [("election-timeout", "5000")];
