@@ -122,6 +122,14 @@ export const overview = {
     "Save a snapshot from a member with the right data, and restore that one file on all members.",
     "请从数据正确的成员保存快照，并在所有成员上恢复这同一个文件。",
   ],
+  twoHistoriesTitle: [
+    "{names} have data of two different clusters with the same IDs",
+    "{names} 的数据来自两个 ID 相同的不同集群",
+  ],
+  twoHistoriesAdvice: [
+    "Each side may have acknowledged writes, so choose one. Stop the other side, keep its data directories, and replace its members.",
+    "双方都可能已确认写入，请选择其中一方。停止另一方，保留其数据目录，并替换其成员。",
+  ],
   snapshotFailsShort: ["Snapshot fails", "快照失败"],
   snapshotFailsTitle: [
     "{name} fails to receive or store the leader's snapshot",

@@ -50,6 +50,7 @@ const TEXTS: Record<string, [short: MessageName, title: MessageName, advice: Mes
   unchecked: ["uncheckedShort", "uncheckedTitle", "uncheckedAdvice"],
   "two-voters": ["twoVotersShort", "twoVotersTitle", "addThirdAdvice"],
   corrupt: ["corruptShort", "CORRUPT", "corruptAdvice"],
+  "two-histories": ["snapshotsDifferShort", "twoHistoriesTitle", "twoHistoriesAdvice"],
   "different-snapshots": ["snapshotsDifferShort", "snapshotsDifferTitle", "snapshotsDifferAdvice"],
   "no-space": ["noSpaceShort", "NOSPACE", "noSpaceAdvice"],
   quota: ["nearlyFullShort", "nearlyFullTitle", "nearlyFullAdvice"],

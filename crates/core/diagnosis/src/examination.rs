@@ -58,6 +58,11 @@ impl Examination {
     ) -> Option<Duration> {
         let roster = Roster::new(cluster, observed, &mut self.baseline);
         let mut problems = roster.problems();
+        if let Some(cause) = resources::two_histories(&roster) {
+            // The sides ignore each other, which would look like a broken network.
+            problems.retain(|it| !matches!(it, Problem::Isolated(_) | Problem::Partition(..)));
+            problems.insert(0, cause);
+        }
         problems.extend(resources::problems(cluster, &roster));
         let may_pass = problems.iter().any(Problem::may_pass);
         let findings = problems.iter().map(Problem::describe).collect();

@@ -85,6 +85,8 @@ pub(crate) enum Problem<'a> {
     Corrupt(Vec<Member<'a>>),
     /// Holds the members, grouped by the snapshot from which they were restored.
     DifferentSnapshots(Vec<Vec<Member<'a>>>),
+    /// Holds a member, and the members whose data has another history than its own.
+    TwoHistories(Member<'a>, Vec<Member<'a>>),
     NoSpace(Vec<Member<'a>>),
     Quota(Member<'a>, u64),
     Damaged(Member<'a>),
@@ -236,6 +238,11 @@ impl Problem<'_> {
                     groups.iter().map(|group| names(group)).collect::<Vec<_>>().join(" against ")))
                 .remedy("Save a snapshot from a member with the right data, and restore that one file on \
                          all members."),
+            Self::TwoHistories(it, rivals) => draft("two-histories", Critical, &[&[*it], &rivals[..]].concat())
+                .cause(format!("{} and {} have data of different clusters with the same IDs, so they ignore \
+                                each other", name_of(it), names(rivals)))
+                .remedy("One side began empty or from a snapshot. Each may have acknowledged writes, so choose \
+                         one. Stop the other side, keep its data directories, and replace its members."),
             Self::NoSpace(members) => draft("no-space", Critical, members)
                 .cause(format!("the quota of {} is full, so puts are rejected", names(members)))
                 .remedy(format!("{FREE_SPACE} Then run `etcdctl alarm disarm`.")),

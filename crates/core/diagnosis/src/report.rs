@@ -64,6 +64,8 @@ pub struct Report {
     pub snapshot_fingerprint: u64,
     /// Whether members of another cluster try to connect to it.
     pub has_foreign_peers: bool,
+    /// The members that it ignores, because their data has another history with the same IDs.
+    pub rivals: Vec<u64>,
     /// Whether it has `--archive-url`.
     pub has_archive: bool,
     /// Whether v3 auth is on, but it lets anybody write v2 keys.

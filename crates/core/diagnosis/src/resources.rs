@@ -75,6 +75,16 @@ fn different_snapshots<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
     (groups.len() > 1).then(|| Problem::DifferentSnapshots(groups.into_values().collect()))
 }
 
+/// Finds a member that ignores running peers because their data has another history.
+pub(crate) fn two_histories<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
+    roster.seats.iter().find_map(|seat| {
+        let ids = &seat.report()?.rivals;
+        let running = roster.seats.iter().filter(|other| other.observation.is_some());
+        let rivals = Vec::from_iter(running.map(|it| it.member).filter(|it| ids.contains(&it.id)));
+        (!rivals.is_empty()).then_some(Problem::TwoHistories(seat.member, rivals))
+    })
+}
+
 /// Returns the members whose reports meet a condition, if there are any.
 fn reporting<'a>(roster: &Roster<'a>, meets: fn(&Report) -> bool) -> Option<Vec<&'a MemberState>> {
     let seats = roster.seats.iter().filter(|seat| seat.report().is_some_and(meets));

@@ -100,6 +100,12 @@ pub struct Booted {
 }
 
 impl Booted {
+    /// Whether the data has a history mark. It has none after a run of Go's etcd or etch 0.6.
+    #[must_use]
+    pub fn is_marked(&self) -> bool {
+        self.log_mark.committed.is_some()
+    }
+
     /// Tells raft what the startup check (`joining::StartCheck`) has learned from the peers.
     ///
     /// The data directory may be an old copy, which raft cannot detect by itself. So raft is told

@@ -138,12 +138,15 @@ async fn open_unless_needed(
 
     let others = Others { client, cluster: booted.metadata.cluster_id, own, members, flag };
     let mut has_quorum = others.have_quorum().await;
-    if !has_quorum && flag == Flag::LeftOver {
+
+    // A release without history marks does not record the flag either, so it may be left over.
+    let may_be_left_over = flag == Flag::LeftOver || !booted.is_marked();
+    if !has_quorum && may_be_left_over {
         let timeout = options.timing.election_timeout() * WAIT_ELECTIONS;
         let reason = Reason::new();
         let _probes = interim::serve_clients(clients, &reason, None)?;
         reason.set(&format!(
-            "--force-new-cluster is still set; waiting {timeout:?} for the other members before \
+            "--force-new-cluster may be left over; waiting {timeout:?} for the other members before \
              removing them"
         ));
         has_quorum = others.wait_for_quorum(timeout).await;

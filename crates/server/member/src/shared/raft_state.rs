@@ -5,7 +5,7 @@ pub(crate) mod logged_leases;
 pub(crate) mod sole_member;
 pub(crate) mod stall_detector;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -50,6 +50,7 @@ pub struct RaftState {
     details: Mutex<Details>,
     /// Whether a leader has contradicted committed entries, which stops the member.
     has_diverged: AtomicBool,
+    rivals: Mutex<BTreeSet<NodeId>>,
     pub(crate) leases: LoggedLeases,
     pub(crate) sole_member: SoleMember,
     pub(crate) stall_detector: StallDetector,
@@ -81,6 +82,7 @@ impl RaftState {
             disk_lagged: AtomicBool::default(),
             details: Mutex::new(details),
             has_diverged: AtomicBool::default(),
+            rivals: Mutex::default(),
             leases: LoggedLeases::default(),
             sole_member: SoleMember::default(),
             stall_detector: StallDetector::new(clock.now()),
@@ -93,6 +95,15 @@ impl RaftState {
 
     pub(crate) fn has_diverged(&self) -> bool {
         self.has_diverged.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_rivals(&self, rivals: &BTreeSet<NodeId>) {
+        self.rivals.lock().clone_from(rivals);
+    }
+
+    /// Returns the members whose last raft message was from another history.
+    pub fn rivals(&self) -> BTreeSet<NodeId> {
+        self.rivals.lock().clone()
     }
 
     /// Returns the term and its leader.

@@ -3,6 +3,7 @@
 mod history_filter;
 mod lease_keeper;
 mod log_keeper;
+mod marker;
 mod release_filter;
 mod slow_disk;
 mod ticker;
@@ -30,6 +31,7 @@ use crate::waiters::RaftEnd;
 use history_filter::{HistoryFilter, Verdict};
 use lease_keeper::LeaseKeeper;
 use log_keeper::{LogKeeper, Retention};
+use marker::Marker;
 use release_filter::{ReleaseFilter, drop_forwarded_v2_writes};
 use slow_disk::SlowLog;
 use ticker::Ticker;
@@ -38,9 +40,6 @@ use ticker::Ticker;
 /// clients are told that the outcome is unknown only after this many election timeouts. They may be
 /// told earlier if the former leader has exited or was removed.
 const SETTLE_TIMEOUTS: u32 = 3;
-/// A member stops if it hears from the leader of another history after this many election timeouts
-/// without a leader of its own. By then, its own side would have elected one if it had a quorum.
-const RIVAL_TIMEOUTS: u32 = 3;
 
 /// Passes inputs and ticks to the consensus core, and executes its effects.
 pub struct Raft {
@@ -70,8 +69,6 @@ pub struct Raft {
     /// When the leader last changed or was lost. `SETTLE_TIMEOUTS` election timeouts later, the
     /// proposals that were probably lost in the change are failed, and this field is cleared.
     leader_changed_at: Option<Instant>,
-    /// Since when this member has had no leader; `None` while it has one.
-    leaderless_since: Option<Instant>,
     /// The leader of another history, because of which this member must stop.
     rival: Option<NodeId>,
     /// `None` unless this member leads.
@@ -79,6 +76,7 @@ pub struct Raft {
     log_keeper: LogKeeper,
     release_filter: ReleaseFilter,
     history_filter: HistoryFilter,
+    marker: Marker,
     slow_log: SlowLog,
 }
 
@@ -125,10 +123,14 @@ impl Step for Raft {
         };
 
         if let Input::Message(message) = &input {
-            match self.history_filter.incoming(&self.shared, &self.driver, message) {
+            match self.check_history(message) {
                 Verdict::Accept => {}
                 Verdict::Ignore => return,
-                Verdict::RivalLeads => return self.rival_leads(NodeId(message.from)),
+                Verdict::Transfer(to) => return self.driver.step(Input::TransferLeader(to)),
+                Verdict::Stop => {
+                    self.rival = Some(NodeId(message.from));
+                    return;
+                }
             }
         }
 
@@ -148,14 +150,14 @@ impl Step for Raft {
             }
             Input::ProposeConfChange(id, _) => self.waiters.taken(std::iter::once(*id)),
             Input::PeerExited(id) => self.waiters.process_ended(*id),
-            Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, clock.now()),
+            Input::SnapshotSent { to, .. } => self.log_keeper.sent(*to, self.shared.clock.now()),
             // A follower may still need the entries that this input would drop. So the request is
             // only recorded here, and `truncate_log` carries it out when the time is right.
             Input::Compact(index) => return self.log_keeper.put_off(*index),
             _ => {}
         }
 
-        self.history_filter.mark_proposal(&self.shared, &mut input);
+        self.marker.mark_proposal(&self.shared, &mut input);
         self.driver.step(input);
     }
 
@@ -225,11 +227,16 @@ impl Raft {
         !is_known && membership.voters().any(|voter| voter.id == self.shared.local)
     }
 
-    fn rival_leads(&mut self, leader: NodeId) {
-        let deadline = |since| since + RIVAL_TIMEOUTS * self.election_timeout;
-        if self.leaderless_since.is_some_and(|since| deadline(since) <= self.shared.clock.now()) {
-            self.rival = Some(leader);
+    fn check_history(&mut self, message: &raftpb::Message) -> Verdict {
+        let Self { shared, driver, marker, history_filter, .. } = self;
+        let membership = shared.summary.membership();
+        let own = marker.claim(shared.local, NodeId(message.from), &membership);
+
+        let verdict = history_filter.check(shared, driver, &membership, own, message);
+        if verdict == Verdict::Accept {
+            marker.note_peer(message, &membership);
         }
+        verdict
     }
 
     /// Returns the error that stops a member whose data the leader lacks. The member's files may
@@ -270,12 +277,12 @@ impl Raft {
             snapshot_record: None,
             offered: None,
             leader_changed_at: None,
-            leaderless_since: Some(now),
             rival: None,
             lease_keeper: None,
             log_keeper,
             release_filter: ReleaseFilter::default(),
-            history_filter: HistoryFilter::new(log_mark),
+            history_filter: HistoryFilter::new(now),
+            marker: Marker::new(log_mark),
             slow_log: SlowLog::new(shared.options.timing.election_timeout(), now),
         }
     }
@@ -289,7 +296,8 @@ impl Raft {
     /// Executes the effects that raft has produced from its inputs.
     fn work(&mut self, host: &dyn Host) -> Result<(), FatalError> {
         let mut effects = self.driver.drain();
-        self.history_filter.outgoing(&self.shared, self.driver.committed(), &mut effects);
+        effects.extend(self.history_filter.replies(self.shared.local));
+        self.marker.outgoing(&self.shared, self.driver.committed(), &mut effects);
 
         // The only member of a cluster knows that its state is current without asking a quorum.
         // With a second member, that is no longer true. So `sole_member` is updated before the
@@ -536,7 +544,7 @@ impl Raft {
         if leader == before {
             return;
         }
-        self.leaderless_since = leader.is_none().then_some(now);
+        self.history_filter.leader_changed(leader, now);
         if let Some(leader) = leader {
             tracing::info!(%local, %term, %leader, "leader elected");
             self.shared.raft.leader_found(leader, self.shared.clock.as_ref());

@@ -259,7 +259,12 @@ impl Comparison {
             }
             Self::Pause(..) => {}
             Self::Asking(own, round) => {
-                let hashes = Hashes::of((shared.local, *own), round.take_responses()?);
+                // Raft ignores a member with another history, so an alarm would protect nothing.
+                let mut responses = round.take_responses()?;
+                let rivals = shared.raft.rivals();
+                responses.retain(|(peer, _)| !rivals.contains(peer));
+
+                let hashes = Hashes::of((shared.local, *own), responses);
                 return Some(Ok((own.hash_revision, hashes)));
             }
         }

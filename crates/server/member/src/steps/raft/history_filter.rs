@@ -1,189 +1,217 @@
 //! Keeps raft from mixing two histories that have the same member and cluster IDs.
 //!
 //! The IDs follow from the flags. So if a majority loses its data and starts as `new` again, raft
-//! would take a returning old member for a member of the new cluster. Therefore the first leader
-//! adds a random mark to its first request, and each raft message names the sender's mark.
+//! would take a returning old member for a member of the new cluster. Therefore each history has a
+//! random mark, and each raft message names the sender's mark (see `marker`).
 //!
-//! Owns:       the mark in this member's log; which peers have none.
-//! Invariants: all marks that one history commits are equal. Apart from adding marks, it only drops
-//!             messages, which the network may do too.
+//! Owns:       which peers have another history; for how long this member has had no leader.
+//! Invariants: it only drops messages, which the network may do too. So raft's guarantees within
+//!             one history do not depend on it.
 //! Source:     docs/decisions/0039.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
-use consensus::{Driver, Effect, Input};
+use consensus::{Driver, Effect};
 use membership::Membership;
-use proto::history::{Claim, Mark};
+use proto::history::Claim;
 use proto::raftpb::{Message, MessageType};
-use types::{LogIndex, NodeId, Term};
+use types::NodeId;
 
-use crate::history_mark::{LogMark, claim, is_request};
 use crate::steps::handles::RaftHandles;
+
+/// A member stops for the leader of another history only after this many election timeouts without
+/// a leader. By then, its own side would have elected one if it had a quorum.
+const STOP_TIMEOUTS: u32 = 3;
+/// A peer without a mark is suspect if this member has never seen it start. But this member may
+/// just have missed that start, so it trusts the peer after this many election timeouts without a
+/// leader.
+const SUSPECT_TIMEOUTS: u32 = 15;
 
 /// What to do with a peer's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Accept,
     Ignore,
-    /// Ignore it too. The sender leads another history, which therefore has a quorum.
-    RivalLeads,
+    /// Ignore it, and transfer the leadership to this voter, so that a new term begins.
+    Transfer(NodeId),
+    /// Stop this member. The sender leads another history, and this member's has no quorum.
+    Stop,
 }
 
-/// Marks this member's history, and compares it with the histories of its peers.
+/// Compares this member's history with those of its peers.
 pub(super) struct HistoryFilter {
-    log: LogMark,
-    /// The peers whose last message said that they could have a mark, but have none.
-    unmarked: BTreeSet<NodeId>,
-    /// The peers with another history that have been named in the log.
-    reported: BTreeSet<NodeId>,
+    /// The members whose last message was from another history.
+    rivals: BTreeSet<NodeId>,
+    /// The rivals whose requests for votes await a reply.
+    candidates: BTreeSet<NodeId>,
+    /// The Go members because of which this member has transferred its leadership.
+    outvoted: BTreeSet<NodeId>,
+    /// Since when this member has had no leader; `None` while it has one.
+    leaderless_since: Option<Instant>,
+    has_had_leader: bool,
 }
 
 impl HistoryFilter {
-    pub(super) fn new(log: LogMark) -> Self {
-        Self { log, unmarked: BTreeSet::new(), reported: BTreeSet::new() }
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            rivals: BTreeSet::new(),
+            candidates: BTreeSet::new(),
+            outvoted: BTreeSet::new(),
+            leaderless_since: Some(now),
+            has_had_leader: false,
+        }
     }
 
-    /// Decides whether a peer's message may reach raft.
-    pub(super) fn incoming(
+    pub(super) fn leader_changed(&mut self, leader: Option<NodeId>, now: Instant) {
+        self.leaderless_since = leader.is_none().then_some(now);
+        self.has_had_leader |= leader.is_some();
+    }
+
+    /// Decides whether a peer's message may reach raft. `own` is this member's claim to that peer.
+    pub(super) fn check(
         &mut self,
         shared: &RaftHandles,
         driver: &Driver,
+        membership: &Membership,
+        own: Claim,
         message: &Message,
     ) -> Verdict {
-        use MessageType::{App, Heartbeat, PreVote, Snap, Vote};
-
         let from = NodeId(message.from);
-        let membership = shared.summary.membership();
-        let own = self.claim(shared.local, from, &membership);
-        let is_from_leader = matches!(message.message_type, App | Heartbeat | Snap);
-
-        if own.contradicts(message.claim) {
-            self.report(from, &membership);
-            return if is_from_leader { Verdict::RivalLeads } else { Verdict::Ignore };
-        }
-        self.note_peer(message, &membership);
+        let is_rival = own.contradicts(message.claim);
 
         let is_accepted = match (own, message.claim) {
+            // Go's etcd claims nothing, and checks nothing.
+            (_, Claim::Absent) => return self.check_go(shared, driver, own, message),
             // One of two different marks is not committed. Its entry may be from a deposed leader
             // of this history, or from a history that is just beginning. So the leader of the
             // committed mark may replace that entry, but the two members elect nobody together.
-            (Claim::Logged(ours), Claim::Committed { mark, .. }) if ours != mark => is_from_leader,
+            (Claim::Logged(ours), Claim::Committed { mark, .. }) if ours != mark => {
+                is_from_leader(message)
+            }
             (Claim::Committed { mark, .. }, Claim::Logged(theirs)) if theirs != mark => {
-                !is_from_leader && shared.raft.view().is_leader
+                !is_from_leader(message) && shared.raft.view().is_leader
             }
-            // Go's etcd claims nothing. A candidate that has never run in this cluster should not
-            // know a later term than this member. That does happen if this member has missed the
-            // candidate's first start and an election, but then the other voters can elect it.
-            (Claim::Committed { is_receiver_new: true, .. }, Claim::Absent)
-                if matches!(message.message_type, PreVote | Vote)
-                    && Term(message.log_term) > driver.status().last_term =>
-            {
-                self.report(from, &membership);
-                false
+            // A suspect that leads has a quorum. So it is more likely that the marked member has
+            // missed the suspect's start, and must catch up.
+            (Claim::Committed { .. }, Claim::Unmarked { .. }) if is_rival => {
+                is_from_leader(message) && self.is_leaderless_for(shared, SUSPECT_TIMEOUTS)
             }
-            _ => true,
-        };
-        if is_accepted { Verdict::Accept } else { Verdict::Ignore }
-    }
-
-    /// Adds a mark to the first request in the input of a leader, if a mark is due.
-    pub(super) fn mark_proposal(&mut self, shared: &RaftHandles, input: &mut Input) {
-        let request = match input {
-            Input::Propose(requests) | Input::ProposeAsLeader { requests, .. } => {
-                requests.first_mut().map(|(_, data)| data)
+            (Claim::Unmarked { .. }, Claim::Committed { .. }) if is_rival => {
+                !is_from_leader(message) && shared.raft.view().is_leader
             }
-            Input::Message(message) if message.message_type == MessageType::Prop => {
-                let entry = message.entries.iter_mut().find(|entry| is_request(entry));
-                entry.map(|entry| &mut entry.data)
-            }
-            _ => None,
+            _ => !is_rival,
         };
 
-        if let Some(request) = request
-            && shared.raft.view().is_leader
-            && let Some(mark) = self.due_mark(shared)
-        {
-            *request = mark.append_to(request);
-            self.unmarked.clear();
+        if is_accepted {
+            self.forget_rival(shared, from);
+            return Verdict::Accept;
         }
+        if !is_rival {
+            return Verdict::Ignore;
+        }
+
+        self.note_rival(shared, membership, message);
+
+        // Only a marked leader is sure: its membership is current, and so is its claim.
+        let is_sure = matches!(message.claim, Claim::Committed { .. }) && is_from_leader(message);
+        if is_sure && self.has_lost(shared, membership) { Verdict::Stop } else { Verdict::Ignore }
     }
 
-    /// Follows the log through the effects of one `Driver::drain`, and adds this member's claim to
-    /// the messages among them.
-    pub(super) fn outgoing(
+    /// Returns the replies to rival candidates. Raft ignores them; their claims tell a candidate
+    /// that this voter is not on its side.
+    pub(super) fn replies(&mut self, local: NodeId) -> Option<Effect> {
+        let reply = |to: NodeId| Message {
+            message_type: MessageType::HeartbeatResp,
+            from: local.0,
+            to: to.0,
+            ..Message::default()
+        };
+        let replies = Vec::from_iter(std::mem::take(&mut self.candidates).into_iter().map(reply));
+        (!replies.is_empty()).then_some(Effect::Send(replies))
+    }
+
+    /// Keeps a Go member with old data from being elected.
+    fn check_go(
         &mut self,
         shared: &RaftHandles,
-        committed: LogIndex,
-        effects: &mut [Effect],
-    ) {
-        // A leader sends entries before it writes them, so the log is updated first.
-        for effect in &*effects {
-            if let Effect::Persist { entries, snapshot, .. } = effect {
-                self.log.append(snapshot.as_ref().map(|it| Term(it.term)), entries);
-            }
-        }
-        self.log.commit(committed, shared.summary.mark());
-
-        for effect in effects {
-            let messages = match effect {
-                Effect::Send(messages) | Effect::Persist { then: messages, .. } => messages,
-                Effect::SendSnapshot(message) => std::slice::from_mut(message),
-                _ => continue,
-            };
-            for message in messages {
-                let membership = shared.summary.membership();
-                message.claim = self.claim(shared.local, NodeId(message.to), &membership);
-            }
-        }
-    }
-
-    fn claim(&self, local: NodeId, peer: NodeId, membership: &Membership) -> Claim {
-        match (self.log.committed, self.log.logged) {
-            (None, Some((_, mark))) => Claim::Logged(mark),
-            (committed, _) => claim(committed, local, peer, membership),
-        }
-    }
-
-    /// Returns the mark that a leader's next request must carry.
-    fn due_mark(&self, shared: &RaftHandles) -> Option<Mark> {
-        // Repeat the mark for a peer that has missed it, for example while it ran Go's etcd.
-        if let Some(mark) = self.log.committed {
-            return (!self.unmarked.is_empty()).then_some(mark);
-        }
-        if self.log.logged.is_some() {
-            return None;
-        }
-
-        // If the cluster has had requests, this member may have missed the mark. A second mark
-        // would split the cluster, so every peer must first confirm that it has none.
-        let is_unmarked = |id| id == &shared.local || self.unmarked.contains(id);
-        let is_first = self.log.first_request.is_none()
-            || shared.summary.membership().members.keys().all(is_unmarked);
-        is_first.then(|| Mark::new(shared.options.seed))
-    }
-
-    fn note_peer(&mut self, message: &Message, membership: &Membership) {
+        driver: &Driver,
+        own: Claim,
+        message: &Message,
+    ) -> Verdict {
         let from = NodeId(message.from);
 
-        // A forwarded proposal has the ID of its first sender, and the claim of its last.
-        if message.message_type == MessageType::Prop {
+        let is_suspect = matches!(own, Claim::Committed { is_receiver_new: true, .. });
+        if is_suspect && asks_for_vote(message) && !self.is_leaderless_for(shared, SUSPECT_TIMEOUTS)
+        {
+            return Verdict::Ignore;
+        }
+
+        // The peer has entries of this term that this leader never wrote, so its log would win the
+        // next election. Entries of a later term put the other voters' logs ahead of it.
+        let has_other_entries = message.message_type == MessageType::AppResp
+            && !message.reject
+            && message.index > driver.last_index().0
+            && shared.raft.view().led_term().is_some_and(|term| term.0 == message.term);
+        if !has_other_entries || self.outvoted.contains(&from) {
+            return Verdict::Accept;
+        }
+
+        let is_successor = |id: &NodeId| ![from, shared.local].contains(id);
+        let progress = driver.status().progress;
+        let voters = driver.conf_state().voters;
+        let others = progress.iter().filter(|(id, _)| is_successor(id) && voters.contains(&id.0));
+        let Some((successor, _)) = others.max_by_key(|(_, progress)| progress.matched) else {
+            return Verdict::Accept;
+        };
+
+        tracing::warn!(peer = %from, "a peer has log entries of another cluster; replace it");
+        self.outvoted.insert(from);
+        Verdict::Transfer(*successor)
+    }
+
+    /// Whether this member's history has no quorum to wait for.
+    fn has_lost(&self, shared: &RaftHandles, membership: &Membership) -> bool {
+        // Both histories can have a quorum, if one of them has changed its members. A member that
+        // has served must then survive the outage of a peer.
+        let own_side = membership.voters().filter(|voter| !self.rivals.contains(&voter.id));
+        let may_have_quorum = own_side.count() > membership.voters().count() / 2;
+        let may_serve_again = self.has_had_leader && may_have_quorum;
+
+        !may_serve_again && self.is_leaderless_for(shared, STOP_TIMEOUTS)
+    }
+
+    fn is_leaderless_for(&self, shared: &RaftHandles, timeouts: u32) -> bool {
+        let duration = timeouts * shared.options.timing.election_timeout();
+        self.leaderless_since.is_some_and(|since| since + duration <= shared.clock.now())
+    }
+
+    fn note_rival(&mut self, shared: &RaftHandles, membership: &Membership, message: &Message) {
+        let peer = NodeId(message.from);
+        if !membership.members.contains_key(&peer) {
             return;
         }
 
-        if matches!(message.claim, Claim::Unmarked { .. }) && membership.members.contains_key(&from)
-        {
-            self.unmarked.insert(from);
-        } else {
-            self.unmarked.remove(&from);
+        if asks_for_vote(message) {
+            self.candidates.insert(peer);
+        }
+        if self.rivals.insert(peer) {
+            tracing::warn!(%peer, "ignoring a peer whose data is from another cluster with the same IDs");
+            shared.raft.set_rivals(&self.rivals);
         }
     }
 
-    fn report(&mut self, peer: NodeId, membership: &Membership) {
-        if membership.members.contains_key(&peer) && self.reported.insert(peer) {
-            tracing::warn!(
-                %peer,
-                "ignoring a peer whose data seems to be from another cluster with the same IDs"
-            );
+    fn forget_rival(&mut self, shared: &RaftHandles, peer: NodeId) {
+        if self.rivals.remove(&peer) {
+            shared.raft.set_rivals(&self.rivals);
         }
     }
+}
+
+fn is_from_leader(message: &Message) -> bool {
+    matches!(message.message_type, MessageType::App | MessageType::Heartbeat | MessageType::Snap)
+}
+
+fn asks_for_vote(message: &Message) -> bool {
+    matches!(message.message_type, MessageType::PreVote | MessageType::Vote)
 }

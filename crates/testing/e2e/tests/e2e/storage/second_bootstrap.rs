@@ -132,9 +132,53 @@ fn a_removal_in_the_old_cluster_stops_no_member_of_the_new_one() {
     assert_old_member_stops(&mut cluster, 3);
 }
 
+#[test]
+fn the_hash_of_an_old_member_raises_no_alarm() {
+    let flags = [FLAGS, &[("corrupt-check-time", "100ms")]].concat();
+    let mut cluster = Cluster::with_options("again-hash", &[Program::Ours; 3], &flags);
+    age(&mut cluster, 0, 30);
+    begin_again(&mut cluster, |_| {});
+
+    let (exit, log) = cluster.specs()[OLD].run_to_end(START_TIMEOUT);
+    assert_eq!(exit, Exit::Code(1), "{log}");
+    assert_eq!(cluster.member(0).etcdctl().ok(&["alarm", "list"]), "");
+}
+
+/// The old member cannot learn which side has the quorum, because neither has one.
+#[test]
+fn doctor_names_two_histories() {
+    let mut cluster = start("again-doctor");
+    age(&mut cluster, 0, 1);
+    begin_again(&mut cluster, |_| {});
+    cluster.member_mut(1).kill9();
+
+    let _old = cluster.specs()[OLD].spawn();
+    cluster.member(0).wait_log("is from another cluster", START_TIMEOUT);
+    let doctor = cluster.member(0).etcdctl().run(&["doctor", "-w", "json"]);
+    assert!(doctor.stdout.contains("two-histories"), "{doctor:?}");
+}
+
 #[cfg(feature = "real")]
 mod with_go {
     use super::*;
+
+    /// The member has not seen the Go member start, but only the two of them have a quorum.
+    #[test]
+    fn a_go_member_that_started_late_is_elected_as_a_last_resort() {
+        let programs = [Program::Ours, Program::Ours, Program::GoEtcd37];
+        let cluster = Cluster::describe("late-go", &programs, |_, spec| spec.set_all(FLAGS));
+        let specs = cluster.specs().to_vec();
+        let [mut absent, mut lost] = [0, 1].map(|number| specs[number].spawn());
+        absent.wait_ready(START_TIMEOUT);
+        absent.terminate();
+
+        let late = specs[2].start();
+        lost.kill_and_restart();
+        late.connect().put("late", "value");
+        lost.kill9();
+
+        assert_eq!(specs[0].start().connect().get("late"), "value");
+    }
 
     fn start_go(label: &str) -> Cluster {
         Cluster::with_options(label, &[Program::GoEtcd34; 3], FLAGS)
@@ -151,7 +195,8 @@ mod with_go {
     /// The old member has the better log by raft's rules, and is the only candidate for a while.
     #[test]
     fn an_old_member_that_runs_go_is_not_elected() {
-        let mut cluster = start_go("again-go");
+        // With the default timeouts, the other members have 15 s to elect one of themselves.
+        let mut cluster = Cluster::start("again-go", Program::GoEtcd34, 3);
         age(&mut cluster, 2, 120);
         begin_again(&mut cluster, |_| {});
 
@@ -162,7 +207,7 @@ mod with_go {
         e2e::eventually("lost elections", START_TIMEOUT, || {
             let log = old.log();
             assert!(!log.contains("became leader"), "{log}");
-            (log.matches("is starting a new election").count() >= 4).then_some(())
+            (log.matches("is starting a new election").count() >= 2).then_some(())
         });
 
         cluster.member_mut(leader).restart();

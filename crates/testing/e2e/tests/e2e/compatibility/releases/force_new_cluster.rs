@@ -9,7 +9,7 @@ use super::{SHORT_LOG, STEADY_LEADER, etcdutl, on_copy, start_with, v2};
 
 const FORCE: (&str, &str) = ("force-new-cluster", "true");
 const IGNORED: &str = "ignoring --force-new-cluster";
-const WAITING: &str = "--force-new-cluster is still set";
+const WAITING: &str = "--force-new-cluster may be left over";
 
 #[test]
 fn a_leftover_force_flag_evicts_only_members_that_are_gone() {
@@ -68,6 +68,19 @@ fn a_leftover_force_flag_survives_a_restart_of_the_whole_cluster() {
             assert_eq!(member_count(member), 3, "{flagged} with the flag");
         }
     }
+}
+
+/// Go's etcd leaves no record of the flag.
+#[test]
+fn a_force_flag_may_be_left_over_at_the_first_start_after_a_migration() {
+    let mut cluster = start_with("force-migrated", &[Program::GoEtcd37; 3], &[]);
+    cluster.members_mut().iter_mut().for_each(Etcd::kill9);
+
+    let mut first = cluster.specs()[0].clone().program(Program::Ours).set_all(&[FORCE]).spawn();
+    first.wait_log(WAITING, TIMEOUT);
+    cluster.member_mut(1).restart();
+    first.wait_ready(TIMEOUT);
+    assert_eq!(member_count(&first), 3);
 }
 
 #[test]
