@@ -98,6 +98,16 @@ pub enum BackupError {
         /// What is wrong with the WAL.
         reason: Box<Self>,
     },
+    /// It is unknown whether the WAL next to a database file belongs to that file.
+    #[error(
+        "the database in {} lacks puts that its WAL has before the database's last entry: either \
+         they were refused, or the database was replaced",
+        member_dir.display()
+    )]
+    DoubtfulWal {
+        /// The directory that contains `snap` and `wal`.
+        member_dir: PathBuf,
+    },
     /// The requested revision is compacted or in the future.
     #[error("{}", .0.to_string().trim_start_matches("etcdserver: "))]
     Revision(EtcdError),

@@ -14,15 +14,15 @@ use apply::Settings;
 use bolt::Bolt;
 use osdisk::OsDisk;
 use proto::entry::{EntryPayload, decode_payload};
-use proto::mvccpb::KeyValue;
 use proto::raftpb::{Entry, EntryType};
 use types::{ClusterId, LogIndex};
 use wal::{CleanStop, Wal};
 
+use self::foreign::Relation;
 use crate::past::{Past, Source};
 use crate::replay::{Compacted, Replay, STORE_LIMITS};
 use crate::restore::has_hash;
-use crate::rows::Rows;
+use crate::rows::{RecentPuts, Rows};
 use crate::v2::is_v3;
 use crate::{BackupError, database, tree};
 
@@ -54,7 +54,7 @@ struct Position {
     index: LogIndex,
     /// The cluster of the log; only etch records it in the database.
     cluster: Option<ClusterId>,
-    newest_put: Option<KeyValue>,
+    puts: RecentPuts,
 }
 
 impl Lag {
@@ -62,7 +62,7 @@ impl Lag {
     /// lag; using it reports the error.
     ///
     /// # Errors
-    /// The file is corrupt, or has a WAL that cannot be read.
+    /// The file is corrupt, or has a WAL that cannot be read or may be from another history.
     pub fn of(file: &Path) -> Result<Self, BackupError> {
         let is_database = |it: std::fs::Metadata| it.is_file() && !has_hash(it.len());
         if !std::fs::metadata(file).is_ok_and(is_database) {
@@ -77,9 +77,9 @@ impl Lag {
         };
 
         let position = Position::of(file)?;
-        compare(member_dir, position).map_err(|error| BackupError::UnusableWal {
-            file: file.to_path_buf(),
-            reason: Box::new(error),
+        compare(member_dir, position).map_err(|error| match error {
+            BackupError::DoubtfulWal { .. } => error,
+            error => BackupError::UnusableWal { file: file.to_path_buf(), reason: Box::new(error) },
         })
     }
 }
@@ -126,7 +126,7 @@ impl Position {
             let rows = Rows(reader.view());
             let (index, _) = rows.position()?;
             let cluster = rows.v2_position()?.map(|it| it.cluster_id);
-            Ok(Self { index, cluster, newest_put: rows.newest_put()? })
+            Ok(Self { index, cluster, puts: rows.recent_puts()? })
         })
     }
 }
@@ -145,7 +145,7 @@ fn source(member_dir: &Path) -> Source {
 }
 
 fn compare(member_dir: &Path, position: Position) -> Result<Lag, BackupError> {
-    let Position { index, cluster, newest_put } = position;
+    let Position { index, cluster, puts } = position;
     let source = source(member_dir);
     let past = match read_log(&source, index) {
         Ok(past) => past,
@@ -156,9 +156,10 @@ fn compare(member_dir: &Path, position: Position) -> Result<Lag, BackupError> {
 
     // An old log stays in the data directory when a member is given a `--wal-dir`, and operators
     // put a backup in the place of the file. Replaying such a log would mix two histories.
+    let relation = foreign::relate(&past, index, &puts);
     let is_foreign = cluster.is_some_and(|cluster| cluster != past.metadata.cluster_id)
         || past.last_index() < index
-        || newest_put.is_some_and(|pair| foreign::lacks_put(&past, index, &pair));
+        || matches!(relation, Relation::Foreign);
     if is_foreign {
         return Ok(Lag::NoWal);
     }
@@ -172,6 +173,9 @@ fn compare(member_dir: &Path, position: Position) -> Result<Lag, BackupError> {
     let lacks_tree = is_from_go && tree::base(&past)?.v2.as_ref().is_some_and(apply::has_v2_data);
     if missing.is_empty() && !lacks_tree {
         return Ok(Lag::None);
+    }
+    if matches!(relation, Relation::Doubtful) {
+        return Err(BackupError::DoubtfulWal { member_dir: member_dir.into() });
     }
 
     let committed = missing.partition_point(|entry| entry.index <= past.commit.max(index).0);

@@ -31,6 +31,15 @@ const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 pub(crate) const REVISION_SEEN: &[u8] = b"revisionSeen";
 /// The highest revision that a server accepts in a database.
 pub(crate) const REVISION_MAX: i64 = i64::MAX >> 1;
+/// How far back [`Rows::recent_puts`] looks.
+const RECENT_REVISIONS: i64 = 32;
+
+/// A sample of the last writes in a database.
+pub(crate) struct RecentPuts {
+    /// The newest revision, which may have no put.
+    pub(crate) revision: Revision,
+    pub(crate) pairs: Vec<KeyValue>,
+}
 
 /// A read-only view of a database, as it was after one of its commits.
 pub(crate) struct Rows(pub(crate) View);
@@ -87,17 +96,20 @@ impl Rows {
         Ok(newest)
     }
 
-    /// Returns a pair that the newest revision has put. `None` if that revision only deletes, or
-    /// was made by a restore, or has been compacted away.
-    pub(crate) fn newest_put(&self) -> Result<Option<KeyValue>, BackupError> {
-        let mut found = None;
-        let from = RevKey::new(self.revision()?, 0).to_live();
-        self.0.scan(Bucket::Key.name(), &from, &mut |_, value| {
+    /// Returns a put of each of the last revisions.
+    pub(crate) fn recent_puts(&self) -> Result<RecentPuts, BackupError> {
+        let revision = self.revision()?;
+        let first = Revision(revision.0 - RECENT_REVISIONS).max(Revision(1));
+
+        let mut pairs = Vec::<KeyValue>::new();
+        self.0.scan(Bucket::Key.name(), &RevKey::new(first, 0).to_live(), &mut |_, value| {
             // Neither a tombstone nor the row of a restore has a version.
-            found = KeyValue::decode(value).ok().filter(|pair| pair.version > 0);
-            if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            let pair = KeyValue::decode(value).ok().filter(|pair| pair.version > 0);
+            let last = pairs.last().map(|pair| pair.mod_revision);
+            pairs.extend(pair.filter(|pair| Some(pair.mod_revision) != last));
+            ControlFlow::Continue(())
         })?;
-        Ok(found)
+        Ok(RecentPuts { revision, pairs })
     }
 
     /// Returns the lowest stored revision that is at least `revision`. `None` if there is no row

@@ -49,6 +49,9 @@ pub fn lag_of(file: &Path) -> Result<Lag, Stop> {
             .with_hint(
                 "to go on without them, copy the file to another directory and use the copy",
             ),
+        BackupError::DoubtfulWal { .. } => failed(error)
+            .with_hint("if it is the member's own file, use etcdutl recover DATA_DIR, which includes the WAL")
+            .with_hint("if it is a backup, copy it to another directory and use the copy"),
         error => failed(error),
     })
 }

@@ -356,7 +356,7 @@ fn any_message() -> impl Strategy<Value = Message> {
             reject,
             reject_hint: n[6],
             context,
-            claim: crate::history::Claim::decode(n[6]),
+            claim: Claim::decode(n[6]),
         },
     )
 }

@@ -5,7 +5,7 @@ pub(crate) mod logged_leases;
 pub(crate) mod sole_member;
 pub(crate) mod stall_detector;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -50,7 +50,8 @@ pub struct RaftState {
     details: Mutex<Details>,
     /// Whether a leader has contradicted committed entries, which stops the member.
     has_diverged: AtomicBool,
-    rivals: Mutex<BTreeSet<NodeId>>,
+    /// The members that have sent a message from another history, and until when that counts.
+    rivals: Mutex<BTreeMap<NodeId, Instant>>,
     pub(crate) leases: LoggedLeases,
     pub(crate) sole_member: SoleMember,
     pub(crate) stall_detector: StallDetector,
@@ -97,13 +98,14 @@ impl RaftState {
         self.has_diverged.load(Ordering::Acquire)
     }
 
-    pub(crate) fn set_rivals(&self, rivals: &BTreeSet<NodeId>) {
-        self.rivals.lock().clone_from(rivals);
+    /// Returns whether `peer` has never been a rival before.
+    pub(crate) fn note_rival(&self, peer: NodeId, until: Instant) -> bool {
+        self.rivals.lock().insert(peer, until).is_none()
     }
 
-    /// Returns the members whose last raft message was from another history.
-    pub fn rivals(&self) -> BTreeSet<NodeId> {
-        self.rivals.lock().clone()
+    /// Returns the members that have recently sent a raft message from another history.
+    pub fn rivals(&self, now: Instant) -> BTreeSet<NodeId> {
+        self.rivals.lock().iter().filter(|(_, until)| now < **until).map(|(id, _)| *id).collect()
     }
 
     /// Returns the term and its leader.

@@ -75,7 +75,7 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         panics: crate::panic_count(),
         snapshot_fingerprint: origin.map_or(0, |origin| origin.fingerprint),
         has_foreign_peers: is_recent(transport.foreign_peer_at()),
-        rivals: handle.inner().shared.raft.rivals().iter().map(|id| id.0).collect(),
+        rivals: handle.inner().shared.raft.rivals(Instant::now()).iter().map(|id| id.0).collect(),
         has_archive: handle.options().archive.is_some(),
         has_open_v2,
         skips_syncs: handle.options().no_sync,

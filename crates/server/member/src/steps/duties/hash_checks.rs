@@ -261,7 +261,7 @@ impl Comparison {
             Self::Asking(own, round) => {
                 // Raft ignores a member with another history, so an alarm would protect nothing.
                 let mut responses = round.take_responses()?;
-                let rivals = shared.raft.rivals();
+                let rivals = shared.raft.rivals(shared.clock.now());
                 responses.retain(|(peer, _)| !rivals.contains(peer));
 
                 let hashes = Hashes::of((shared.local, *own), responses);

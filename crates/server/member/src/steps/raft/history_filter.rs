@@ -4,7 +4,7 @@
 //! would take a returning old member for a member of the new cluster. Therefore each history has a
 //! random mark, and each raft message names the sender's mark (see `marker`).
 //!
-//! Owns:       which peers have another history; for how long this member has had no leader.
+//! Owns:       for how long this member has had no leader; the rivals in `RaftState`.
 //! Invariants: it only drops messages, which the network may do too. So raft's guarantees within
 //!             one history do not depend on it.
 //! Source:     docs/decisions/0039.
@@ -23,6 +23,9 @@ use crate::steps::handles::RaftHandles;
 /// A member stops for the leader of another history only after this many election timeouts without
 /// a leader. By then, its own side would have elected one if it had a quorum.
 const STOP_TIMEOUTS: u32 = 3;
+/// A peer counts as a rival for this many election timeouts after a message from another history.
+/// A candidate repeats its request within two.
+const RIVAL_TIMEOUTS: u32 = 3;
 /// A peer without a mark is suspect if this member has never seen it start. But this member may
 /// just have missed that start, so it trusts the peer after this many election timeouts without a
 /// leader.
@@ -41,10 +44,8 @@ pub(super) enum Verdict {
 
 /// Compares this member's history with those of its peers.
 pub(super) struct HistoryFilter {
-    /// The members whose last message was from another history.
-    rivals: BTreeSet<NodeId>,
-    /// The rivals whose requests for votes await a reply.
-    candidates: BTreeSet<NodeId>,
+    /// The rivals whose messages await a reply.
+    unanswered: BTreeSet<NodeId>,
     /// The Go members because of which this member has transferred its leadership.
     outvoted: BTreeSet<NodeId>,
     /// Since when this member has had no leader; `None` while it has one.
@@ -55,8 +56,7 @@ pub(super) struct HistoryFilter {
 impl HistoryFilter {
     pub(super) fn new(now: Instant) -> Self {
         Self {
-            rivals: BTreeSet::new(),
-            candidates: BTreeSet::new(),
+            unanswered: BTreeSet::new(),
             outvoted: BTreeSet::new(),
             leaderless_since: Some(now),
             has_had_leader: false,
@@ -77,7 +77,6 @@ impl HistoryFilter {
         own: Claim,
         message: &Message,
     ) -> Verdict {
-        let from = NodeId(message.from);
         let is_rival = own.contradicts(message.claim);
 
         let is_accepted = match (own, message.claim) {
@@ -104,7 +103,6 @@ impl HistoryFilter {
         };
 
         if is_accepted {
-            self.forget_rival(shared, from);
             return Verdict::Accept;
         }
         if !is_rival {
@@ -118,8 +116,8 @@ impl HistoryFilter {
         if is_sure && self.has_lost(shared, membership) { Verdict::Stop } else { Verdict::Ignore }
     }
 
-    /// Returns the replies to rival candidates. Raft ignores them; their claims tell a candidate
-    /// that this voter is not on its side.
+    /// Returns the replies to rivals. Raft ignores them; their claims tell a rival that this member
+    /// is not on its side.
     pub(super) fn replies(&mut self, local: NodeId) -> Option<Effect> {
         let reply = |to: NodeId| Message {
             message_type: MessageType::HeartbeatResp,
@@ -127,7 +125,7 @@ impl HistoryFilter {
             to: to.0,
             ..Message::default()
         };
-        let replies = Vec::from_iter(std::mem::take(&mut self.candidates).into_iter().map(reply));
+        let replies = Vec::from_iter(std::mem::take(&mut self.unanswered).into_iter().map(reply));
         (!replies.is_empty()).then_some(Effect::Send(replies))
     }
 
@@ -174,7 +172,8 @@ impl HistoryFilter {
     fn has_lost(&self, shared: &RaftHandles, membership: &Membership) -> bool {
         // Both histories can have a quorum, if one of them has changed its members. A member that
         // has served must then survive the outage of a peer.
-        let own_side = membership.voters().filter(|voter| !self.rivals.contains(&voter.id));
+        let rivals = shared.raft.rivals(shared.clock.now());
+        let own_side = membership.voters().filter(|voter| !rivals.contains(&voter.id));
         let may_have_quorum = own_side.count() > membership.voters().count() / 2;
         let may_serve_again = self.has_had_leader && may_have_quorum;
 
@@ -192,18 +191,15 @@ impl HistoryFilter {
             return;
         }
 
-        if asks_for_vote(message) {
-            self.candidates.insert(peer);
+        // A rival either asks for votes, or gets a leader's heartbeats and replies to them.
+        if asks_for_vote(message) || message.message_type == MessageType::Heartbeat {
+            self.unanswered.insert(peer);
         }
-        if self.rivals.insert(peer) {
-            tracing::warn!(%peer, "ignoring a peer whose data is from another cluster with the same IDs");
-            shared.raft.set_rivals(&self.rivals);
-        }
-    }
 
-    fn forget_rival(&mut self, shared: &RaftHandles, peer: NodeId) {
-        if self.rivals.remove(&peer) {
-            shared.raft.set_rivals(&self.rivals);
+        let until = shared.clock.now() + RIVAL_TIMEOUTS * shared.options.timing.election_timeout();
+        let is_first = shared.raft.note_rival(peer, until);
+        if is_first {
+            tracing::warn!(%peer, "ignoring a peer whose data is from another cluster with the same IDs");
         }
     }
 }

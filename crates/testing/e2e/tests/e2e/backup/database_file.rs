@@ -141,7 +141,7 @@ fn a_backup_beside_the_wal_of_another_history_is_restored_alone() {
         keys.iter().for_each(|key| drop(etcd.etcdctl().ok(&["put", key, "v"])));
         etcd.terminate();
     };
-    run_with(&["old"]);
+    run_with(&["old", "b"]);
     let backup = fs::read(&db).unwrap();
     fs::remove_dir_all(spec.data_dir()).unwrap();
     run_with(&["a", "b", "c", "d"]);
@@ -151,7 +151,44 @@ fn a_backup_beside_the_wal_of_another_history_is_restored_alone() {
     assert!(status.stderr.contains("may lack recent writes"), "{status:?}");
     stderr_of(&sandbox, OurEtcdutl, RESTORE, &[DB, "--data-dir=restored"]);
     let data_dir = sandbox.directory.join("restored").display().to_string();
-    assert_eq!(keys(&spec.set("data-dir", data_dir).start()).1, 1);
+    assert_eq!(keys(&spec.set("data-dir", data_dir).start()).1, 2);
+}
+
+/// Refused puts are in the WAL, but not in the file, like the puts of another history.
+#[test]
+fn a_wal_with_refused_puts_is_not_dropped() {
+    let sandbox = Sandbox::new("etcdutl-refused-puts");
+    let spec = sandbox.member(Ours, "m").set("snapshot-count", "5");
+    let spec = spec.set("quota-backend-bytes", "1000000").set("quota-alarm", "manual");
+    let mut etcd = spec.start();
+    let client = etcd.connect();
+    let value = "v".repeat(400_000);
+    let stored = (0..20).filter(|it| client.try_put(format!("k{it}"), &value).is_ok()).count();
+    assert!((1..20).contains(&stored), "{stored} puts fit");
+    eventually("the alarm", TIMEOUT, || client.try_put("k0", "v").err());
+    for _ in 0..13 {
+        client.try_put("small", "v").expect_err("the alarm is raised");
+    }
+    etcd.terminate();
+
+    let db = sandbox.directory.path().join(DB);
+    let early = fs::read(&db).unwrap();
+    let mut etcd = spec.set("snapshot-count", "1000").spawn();
+    // A member with an alarm is not healthy.
+    etcd.wait_log("published local member", TIMEOUT);
+    etcd.etcdctl().ok(&["del", "k0"]);
+    etcd.kill9();
+    fs::write(&db, early).unwrap();
+
+    // The restore may leave the choice to the operator, but must not bring the key back.
+    let restore = sandbox.run(OurEtcdutl, &[RESTORE, &[DB, "--data-dir=new.etcd"]].concat());
+    if restore.exit != Exit::Code(0) {
+        assert!(restore.stderr.contains("use etcdutl recover DATA_DIR"), "{restore:?}");
+        stderr_of(&sandbox, OurEtcdutl, &["recover", "m.etcd"], &["--data-dir=new.etcd"]);
+    }
+    let restored = sandbox.member(Ours, "new").spawn();
+    restored.wait_log("published local member", TIMEOUT);
+    assert_eq!(restored.etcdctl().ok(&["get", "k0"]), "");
 }
 
 #[cfg(feature = "real")]
