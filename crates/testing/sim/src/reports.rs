@@ -6,7 +6,7 @@ use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::raftpb::ConfChangeType;
-use types::{NodeId, RequestId};
+use types::{EtcdError, NodeId, RequestId};
 
 use crate::Violation;
 use crate::members::{EPOCH_US, LogOnDisk};
@@ -88,6 +88,12 @@ impl World {
         if is_first && !self.clients.has_issued(note.request) {
             self.check_duty(&mut note)?;
         }
+
+        // A reply's values may be read from the disk, which a fault may have corrupted.
+        if self.is_excused(id) && note.reply == Some(ClientResponse::Failed(EtcdError::Timeout)) {
+            note.reply = None;
+        }
+
         let view = self.running(process).map(|running| running.service.shared.raft.view());
         self.oracles.applied(id, &note, view.map_or(term, |view| view.term.0.max(term)))
     }
