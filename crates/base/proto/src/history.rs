@@ -10,7 +10,11 @@ use crate::raftpb::{Entry, EntryType};
 
 /// Number of the field, in requests and raft messages alike.
 pub(crate) const FIELD: u32 = 2001;
+/// The encoded tag of that field.
+const TAG: [u8; 2] = [0x88, 0x7d];
 const MARK_BITS: u32 = 48;
+/// The length of the tag and the longest mark, at seven bits per byte.
+const FIELD_BYTES_MAX: usize = 9;
 /// An encoded claim has its kind in this many low bits, and the mark above them.
 const KIND_BITS: u32 = 3;
 
@@ -34,7 +38,10 @@ impl Mark {
     /// Returns the mark that a log entry carries.
     #[must_use]
     pub fn of(entry: &Entry) -> Option<Self> {
-        if entry.entry_type != EntryType::Normal {
+        // A cluster without a mark looks at every entry. The mark is the last field, so the end of
+        // the data rules out nearly all of them. Only parsing tells a field from a value.
+        let end = &entry.data[entry.data.len().saturating_sub(FIELD_BYTES_MAX)..];
+        if entry.entry_type != EntryType::Normal || !end.windows(2).any(|it| it == TAG) {
             return None;
         }
 
