@@ -121,8 +121,11 @@ fn an_old_member_stops_after_the_others_were_restored_from_a_snapshot() {
 /// A member that hears of its removal stops, so the old member must not report one.
 #[test]
 fn a_removal_in_the_old_cluster_stops_no_member_of_the_new_one() {
-    let mut cluster = start("again-removed");
+    // The check refuses a removal in the first seconds of a cluster.
+    let flags = [FLAGS, &[("strict-reconfig-check", "false")]].concat();
+    let mut cluster = Cluster::with_options("again-removed", &[Program::Ours; 3], &flags);
     cluster.member_mut(0).terminate();
+    e2e::eventually("a leader", START_TIMEOUT, || cluster.connect(OLD).count("old").ok());
     let members = cluster.member(OLD).etcdctl().ok(&["member", "list"]);
     let line = members.lines().find(|line| line.contains(", m0,")).expect("m0 is listed");
     let id = line.split(',').next().expect("an ID");
