@@ -47,13 +47,20 @@ pub trait Source {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), HistoryError>;
 
-    /// Returns all rows of the bucket `key`, split into consecutive ranges of rows (*runs*), so
-    /// that an implementation can read them in parallel. [`crate::read_run`] reads the bucket as a
-    /// single run. All runs together may keep at most `bytes_max` bytes of values in memory.
+    /// Reads all rows of the bucket `key`. An implementation can read several parts of the bucket
+    /// in parallel with [`crate::read_key_part`].
     ///
     /// # Errors
-    /// The database cannot be read, or a row is malformed.
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, FatalError>;
+    /// The database cannot be read, or a row is malformed or out of order.
+    fn read_keys(&self, limits: mvcc::Limits) -> Result<mvcc::Restorer, FatalError> {
+        let scan = |add: &mut dyn FnMut(&[u8], &[u8])| {
+            self.scan(Bucket::Key, b"", &mut |key, value| {
+                add(key, value);
+                ControlFlow::Continue(())
+            })
+        };
+        crate::read_key_part(limits, 1, scan, || Ok(mvcc::Restorer::new(limits)))
+    }
 }
 
 /// Settings of the state machine. Only `store` may change while the process runs.

@@ -29,6 +29,8 @@ pub struct Continued {
     pub applied: Applied,
     /// The position of this step's first event among all events of that log entry.
     pub position: usize,
+    /// The keys of the step's rows. Unlike the rows, they share their memory with the key index.
+    pub keys: Vec<mvcc::DeletedKey>,
 }
 
 impl Machine {
@@ -80,7 +82,10 @@ impl Machine {
             self.leases.write().stop_hiding();
         }
 
-        Some(Continued { applied, position: usize::try_from(first.sub).unwrap_or(usize::MAX) })
+        let deleted = |event: &mvcc::Event| self.kv.deleted_key(&event.key);
+        let keys = applied.events.iter().map(|event| deleted(event).expect("the step deleted it"));
+        let position = usize::try_from(first.sub).unwrap_or(usize::MAX);
+        Some(Continued { keys: keys.collect(), applied, position })
     }
 
     /// Records that the most recently applied entry has deleted many keys, and has left their

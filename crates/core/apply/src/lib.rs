@@ -41,7 +41,7 @@ pub use large_delete::Continued;
 pub use machine::Machine;
 pub use position::V2Position;
 pub use request::{is_known_entry, may_hold_write, summarize_requests};
-pub use restore::{V2_ROWS_DIFFER, collect_run, read_run, read_term_jumps};
+pub use restore::{V2_ROWS_DIFFER, read_key_part, read_term_jumps};
 pub use stamps::StampRows;
 pub use users::Passwords;
 pub use v2::has_v2_data;

@@ -324,6 +324,12 @@ impl Machine {
         &self.settings
     }
 
+    /// Frees the v3 keys of a machine that is about to be replaced; see
+    /// [`mvcc::Store::discard_keys`].
+    pub fn discard_keys(&mut self) {
+        self.kv.discard_keys();
+    }
+
     /// Sets [`Settings::store`] for all later writes.
     pub fn set_store_limits(&mut self, limits: mvcc::Limits) {
         self.settings.store = limits;

@@ -209,13 +209,8 @@ fn restore_kv(
 ) -> Result<(mvcc::Store, lease::Table), FatalError> {
     let finished = read_compaction(source, FINISHED_COMPACT)?;
     let scheduled = read_compaction(source, SCHEDULED_COMPACT)?;
-    let mut restorer = Restorer::new(finished, scheduled);
-    for run in source.key_runs(settings.store.bulk_bytes())? {
-        restorer.add(run)?;
-    }
-
-    let mvcc::Restored { mut store, attachments } = restorer.finish()?;
-    store.set_limits(settings.store);
+    let mvcc::Restored { store, attachments } =
+        source.read_keys(settings.store)?.finish(finished, scheduled)?;
     restored.resume_compaction = store.pending_compaction();
 
     // The row of a lease does not list its keys. Each key names its lease instead.
@@ -229,32 +224,39 @@ fn restore_kv(
     Ok((store, leases))
 }
 
-/// Reads all rows of the bucket `key`, keeping at most `bytes_max` bytes of values in memory.
+/// Reads one of `parts` consecutive parts of the bucket `key`, whose rows `scan` passes to its
+/// callback. Returns a restorer that has this part and all earlier ones.
+///
+/// `earlier` returns the restorer with the earlier parts, and may wait for another thread. It is
+/// called as late as possible: at the end, or once this part has used up its memory.
 ///
 /// # Errors
-/// The database cannot be read, or a row is malformed or out of order.
-pub fn read_run(source: &dyn Source, bytes_max: usize) -> Result<Run, FatalError> {
-    collect_run(bytes_max, |add| {
-        source.scan(Bucket::Key, b"", &mut |key, value| {
-            add(key, value);
-            ControlFlow::Continue(())
-        })
-    })
-}
-
-/// Like [`read_run`], but reads only the consecutive rows that `scan` passes to its callback.
-///
-/// # Errors
-/// `scan` fails, or a row is malformed or out of order.
-pub fn collect_run(
-    bytes_max: usize,
+/// `scan` or `earlier` fails, or a row is malformed or out of order.
+pub fn read_key_part(
+    limits: mvcc::Limits,
+    parts: usize,
     scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])) -> Result<(), HistoryError>,
-) -> Result<Run, FatalError> {
-    let mut run = Run::new(bytes_max);
+    earlier: impl FnOnce() -> Result<Restorer, FatalError>,
+) -> Result<Restorer, FatalError> {
+    let mut earlier = Some(earlier);
+    let mut restorer = Restorer::new(limits);
+    let mut hand_over = |mut run: Run| -> Result<(), FatalError> {
+        run.sort();
+        if let Some(earlier) = earlier.take() {
+            restorer = earlier()?;
+        }
+        Ok(restorer.add(run)?)
+    };
+
+    let mut run = Run::new(limits, parts);
     let mut add = |key: &[u8], value: &[u8]| -> Result<(), FatalError> {
         let (revision, tombstone) =
             RevKey::parse(key).ok_or_else(|| bad_row(Bucket::Key, key, "is not a revision"))?;
-        Ok(run.push(revision, tombstone, value)?)
+        run.push(revision, tombstone, value)?;
+        if run.is_full() {
+            hand_over(std::mem::replace(&mut run, Run::new(limits, parts)))?;
+        }
+        Ok(())
     };
 
     // The callback cannot stop the scan, so it keeps the first error and skips the remaining rows.
@@ -266,8 +268,8 @@ pub fn collect_run(
     })?;
     outcome?;
 
-    run.sort();
-    Ok(run)
+    hand_over(run)?;
+    Ok(restorer)
 }
 
 fn read_compaction(

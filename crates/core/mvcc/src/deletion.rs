@@ -29,6 +29,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use types::{KeyRange, RevKey, Revision};
 
+use crate::deleted_key::DeletedKey;
 use crate::key_entry::KeyEntry;
 use crate::latest::Latest;
 use crate::store::Store;
@@ -237,6 +238,12 @@ impl Store {
             writer.delete(key);
         }
         Some(writer.commit(first))
+    }
+
+    /// The index's record of a key that has a tombstone as its last change.
+    #[must_use]
+    pub fn deleted_key(&self, key: &[u8]) -> Option<DeletedKey> {
+        self.index.get(key)?.deleted_key().cloned()
     }
 
     /// Takes the keys for the next step from the front of `part`, and returns them with the

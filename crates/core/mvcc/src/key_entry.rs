@@ -2,7 +2,8 @@
 //!
 //! After a compaction, nearly all keys have a single put. For such a key, the index keeps only the
 //! sub revision and the stored pair, which already contains the key, the main revisions and the
-//! version.
+//! version. If such a key is deleted, it takes no more memory than before, so a delete of all keys
+//! fits wherever the keys did.
 //!
 //! Generations (the lives of a key, each from its creation to its deletion) are not stored
 //! separately: a tombstone in the list of changes ends a generation, and the next change begins
@@ -10,20 +11,26 @@
 //! contains the same information as etcd's list of generations.
 //!
 //! Owns:       the revisions of one key.
-//! Uses:       `changes`, `kv`, `latest`, `types`.
+//! Uses:       `changes`, `deleted_key`, `kv`, `latest`, `types`.
 //! Never:      keeps values of older revisions; holds a slice of a larger buffer, which would keep
 //!             that whole buffer in memory.
 //! Invariants: there is at least one change, and changes ascend. `latest` exists exactly if the
-//!             last change is a put. A tombstone never follows a tombstone. `Single` is used
-//!             wherever possible.
+//!             last change is a put. A tombstone never follows a tombstone. `Chain` is used
+//!             only if no other form is possible.
 //! Source:     etcd's v3 API, internals/disk-formats.md (restore and compaction).
+
+mod chain;
+mod deleted;
 
 use types::{RevKey, Revision};
 
-use crate::changes::{Change, Changes, Kind};
+use crate::changes::{Change, Kind};
+use crate::deleted_key::DeletedKey;
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
 use crate::tree;
+use chain::Chain;
+use deleted::Deleted;
 
 /// The create revision and the version of a key at one of its revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,28 +48,19 @@ impl Origin {
 #[derive(Clone, Debug)]
 pub(crate) enum KeyEntry {
     /// A key whose only change is a put, and whose stored pair begins with the key.
-    Single(Single),
+    Single {
+        pair: Latest,
+        /// The sub revision of the put. It needs a field of its own, because the `KeyValue` message
+        /// in `pair` contains only main revisions.
+        sub: u32,
+    },
+    /// A key whose changes are a tombstone, and at most one put before it.
+    Deleted {
+        record: Deleted,
+        /// Whether the put is among the changes. It is false once a compaction has removed the put.
+        has_put: bool,
+    },
     Chain(Box<Chain>),
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Single {
-    pair: Latest,
-    /// The sub revision of the put. It needs a field of its own, because the `KeyValue` message in
-    /// `pair` contains only main revisions.
-    sub: i64,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Chain {
-    /// A copy of the key. To save memory, it is `None` if the key can be read from the first field
-    /// of the message in `latest`.
-    key: Option<Box<[u8]>>,
-    /// The create revision and the version at the first change. Both are zero if that change is a
-    /// tombstone, because its row does not contain them.
-    first: Origin,
-    changes: Changes,
-    latest: Option<Latest>,
 }
 
 impl tree::Entry for KeyEntry {
@@ -70,7 +68,8 @@ impl tree::Entry for KeyEntry {
     fn key(&self) -> &[u8] {
         match self {
             // The pair of a `Single` begins with its key, except in the placeholder of `take`.
-            Self::Single(single) => single.pair.leading_key().unwrap_or_default(),
+            Self::Single { pair, .. } => pair.leading_key().unwrap_or_default(),
+            Self::Deleted { record, .. } => record.key.key(),
             Self::Chain(chain) => chain.key(),
         }
     }
@@ -94,22 +93,19 @@ impl KeyEntry {
 
         // The compact form `Single` stores neither the key nor the main revision, but reads them
         // from the encoded message. It can be used only if the message has the right values.
-        if latest.leading_key() == Some(key) && view.mod_revision == revision.main {
-            return Self::Single(Single { pair: latest, sub: revision.sub });
+        if latest.leading_key() == Some(key)
+            && view.mod_revision == revision.main
+            && let Ok(sub) = revision.sub.try_into()
+        {
+            return Self::Single { pair: latest, sub };
         }
 
-        let first = Origin::of(view);
-        let changes = Changes::one(change);
-        let mut chain = Chain { key: None, first, changes, latest: None };
-        chain.set_latest(key, Some(latest));
-        Self::Chain(Box::new(chain))
+        Self::Chain(Box::new(Chain::new(key, Origin::of(view), change, Some(latest))))
     }
 
     /// Creates an entry whose only change is a tombstone.
     pub(crate) fn with_tombstone(key: &[u8], revision: RevKey) -> Self {
-        let changes = Changes::one(Change::new(revision, Kind::Tombstone));
-        let key = Some(Box::from(key));
-        Self::Chain(Box::new(Chain { key, first: Origin::default(), changes, latest: None }))
+        Self::Deleted { record: Deleted::without_put(key, revision), has_put: false }
     }
 
     pub(crate) fn key(&self) -> &[u8] {
@@ -119,36 +115,62 @@ impl KeyEntry {
     #[inline]
     pub(crate) fn latest(&self) -> Option<&Latest> {
         match self {
-            Self::Single(single) => Some(&single.pair),
+            Self::Single { pair, .. } => Some(pair),
+            Self::Deleted { .. } => None,
             Self::Chain(chain) => chain.latest.as_ref(),
+        }
+    }
+
+    /// The key, if its last change is a tombstone.
+    pub(crate) fn deleted_key(&self) -> Option<&DeletedKey> {
+        match self {
+            Self::Single { .. } => None,
+            Self::Deleted { record, .. } => Some(&record.key),
+            Self::Chain(chain) => chain.key.as_ref().filter(|_| chain.latest.is_none()),
         }
     }
 
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Single(_) => 1,
+            Self::Single { .. } => 1,
+            Self::Deleted { has_put, .. } => 1 + usize::from(*has_put),
             Self::Chain(chain) => chain.changes.len(),
         }
     }
 
     pub(crate) fn change(&self, position: usize) -> Change {
         match self {
-            Self::Single(single) => single.change(),
+            Self::Single { pair, sub } => only_put(pair, *sub).0,
+            Self::Deleted { record, has_put: true } if position == 0 => record.put().0,
+            Self::Deleted { record, .. } => record.tombstone(),
             Self::Chain(chain) => chain.changes.at(position),
         }
     }
 
     pub(crate) fn last(&self) -> Change {
         match self {
-            Self::Single(single) => single.change(),
+            Self::Single { pair, sub } => only_put(pair, *sub).0,
+            Self::Deleted { record, .. } => record.tombstone(),
             Self::Chain(chain) => chain.changes.last(),
+        }
+    }
+
+    /// The create revision and the version at the first change. Both are zero if that change is a
+    /// tombstone, because its row does not contain them.
+    fn first_origin(&self) -> Origin {
+        match self {
+            Self::Single { pair, sub } => only_put(pair, *sub).1,
+            Self::Deleted { record, has_put: true } => record.put().1,
+            Self::Deleted { has_put: false, .. } => Origin::default(),
+            Self::Chain(chain) => chain.first,
         }
     }
 
     /// The position of the newest change whose main revision is at most `main`.
     pub(crate) fn newest_at(&self, main: Revision) -> Option<usize> {
         match self {
-            Self::Single(single) => (single.change().main <= main).then_some(0),
+            Self::Single { pair, sub } => (only_put(pair, *sub).0.main <= main).then_some(0),
+            Self::Deleted { .. } => (0..self.len()).rfind(|at| self.change(*at).main <= main),
             Self::Chain(chain) => chain.changes.at_or_before(main).checked_sub(1),
         }
     }
@@ -217,35 +239,47 @@ impl KeyEntry {
         }
 
         match self {
-            // Not reached: the only put of a `Single` is its latest pair.
-            Self::Single(_) => Origin::default(),
+            // These forms have only one put.
+            Self::Single { .. } | Self::Deleted { .. } => self.first_origin(),
             Self::Chain(chain) => chain.counted_origin(position),
         }
     }
 
     /// Appends a put; `latest` is its stored key-value pair.
     pub(crate) fn put(&mut self, change: Change, latest: Latest) {
-        match self {
-            Self::Single(single) => {
-                let mut chain = Chain::of(single);
-                chain.push(change, Some(latest));
-                *self = Self::Chain(Box::new(chain));
-            }
-            Self::Chain(chain) => chain.push(change, Some(latest)),
-        }
+        self.chain_mut().push(change, Some(latest));
     }
 
     /// Appends a tombstone.
     pub(crate) fn tombstone(&mut self, revision: RevKey) {
-        let change = Change::new(revision, Kind::Tombstone);
+        if let Self::Single { pair, sub } = self {
+            let (put, origin) = only_put(pair, *sub);
+            let replaced_bytes = pair.bytes();
+            let record = Deleted::new(self.key(), (put, origin), revision, replaced_bytes);
+            *self = Self::Deleted { record, has_put: true };
+        } else {
+            self.chain_mut().push(Change::new(revision, Kind::Tombstone), None);
+            self.normalise();
+        }
+    }
+
+    /// Converts the entry to the form that can hold any changes.
+    #[inline]
+    fn chain_mut(&mut self) -> &mut Chain {
         match self {
-            Self::Single(single) => {
-                let mut chain = Chain::of(single);
-                chain.push(change, None);
+            Self::Single { pair, sub } => {
+                *self = Self::Chain(Box::new(Chain::of_put(only_put(pair, *sub), pair.clone())));
+            }
+            Self::Deleted { .. } => {
+                let mut chain = Chain::new(self.key(), self.first_origin(), self.change(0), None);
+                (1..self.len()).for_each(|position| chain.changes.push(self.change(position)));
                 *self = Self::Chain(Box::new(chain));
             }
-            Self::Chain(chain) => chain.push(change, None),
+            Self::Chain(_) => {}
         }
+
+        let Self::Chain(chain) = self else { unreachable!("the entry was converted") };
+        chain
     }
 
     /// Frees the memory of the latest value, which must then be read from the database: the latest
@@ -256,13 +290,12 @@ impl KeyEntry {
     pub(crate) fn drop_value(&mut self, held_bytes: &mut usize, memory_bytes: usize) {
         let revision = self.last().revision();
         let latest = match self {
-            Self::Single(single) => &mut single.pair,
-            Self::Chain(chain) => match &mut chain.latest {
-                Some(pair) => pair,
-                // The key is deleted, so it has no value to drop.
-                None => return,
-            },
+            Self::Single { pair, .. } => Some(pair),
+            Self::Deleted { .. } => None,
+            Self::Chain(chain) => chain.latest.as_mut(),
         };
+        // A deleted key has no value to drop.
+        let Some(latest) = latest else { return };
 
         let stub = latest.whole().and_then(|pair| Latest::stub(pair, revision, memory_bytes));
         if let Some(stub) = stub {
@@ -279,16 +312,13 @@ impl KeyEntry {
     /// Undoes the last change. `latest` is the key-value pair that this change had replaced.
     /// Returns `false` and does nothing if the entry has only one change.
     pub(crate) fn undo(&mut self, latest: Option<Latest>) -> bool {
-        // A `Single` has only one change.
-        let Self::Chain(chain) = self else { return false };
-        if !chain.changes.pop_last() {
+        if self.len() == 1 {
             return false;
         }
 
-        // The chain may have no copy of the key other than the one inside its latest pair. So the
-        // key is copied before that pair is replaced.
-        let key = Box::from(chain.key());
-        chain.set_latest(&key, latest);
+        let chain = self.chain_mut();
+        chain.changes.pop_last();
+        chain.set_latest(latest);
         self.normalise();
         true
     }
@@ -310,10 +340,16 @@ impl KeyEntry {
             return false;
         }
 
-        if let Self::Chain(chain) = self {
-            // `drop_first` does the removal. It cannot fail here, because the last change is after
-            // `through`.
-            while chain.changes.at(0).revision() <= through && chain.drop_first() {}
+        // The last change is after `through`, so only earlier changes are removed here.
+        let is_first_due = self.change(0).revision() <= through;
+        match self {
+            Self::Single { .. } => {}
+            Self::Deleted { has_put, .. } => *has_put &= !is_first_due,
+            Self::Chain(chain) => {
+                while chain.changes.at(0).revision() <= through {
+                    chain.drop_first();
+                }
+            }
         }
         self.normalise();
         true
@@ -321,170 +357,59 @@ impl KeyEntry {
 
     /// Returns the entry and leaves an empty placeholder, which must be overwritten or dropped.
     pub(crate) fn take(&mut self) -> Self {
-        std::mem::replace(self, Self::Single(Single { pair: Latest::new(Pair::default()), sub: 0 }))
+        std::mem::replace(self, Self::Single { pair: Latest::new(Pair::default()), sub: 0 })
     }
 
-    /// Appends the changes of this entry to `older`, an entry with earlier changes of the same key.
+    /// Appends the changes of `newer`, an entry with later changes of the same key.
     ///
     /// A tombstone that would directly follow another tombstone is dropped, because the key is
     /// already deleted; etcd logs a warning and does the same.
-    pub(crate) fn append_to(self, mut older: Self) -> Self {
-        let chain = match self {
-            Self::Single(single) => {
-                older.put(single.change(), single.pair);
-                return older;
+    pub(crate) fn append(&mut self, newer: Self) {
+        match newer {
+            Self::Single { pair, sub } => self.put(only_put(&pair, sub).0, pair),
+            Self::Deleted { record, has_put: false } if self.latest().is_some() => {
+                self.tombstone(record.tombstone().revision());
             }
-            Self::Chain(chain) => chain,
-        };
-
-        let Chain { changes, latest, .. } = *chain;
-        let mut into = match older {
-            Self::Single(single) => Box::new(Chain::of(&single)),
-            Self::Chain(chain) => chain,
-        };
-
-        for change in (0..changes.len()).map(|position| changes.at(position)) {
-            let is_deleted_twice = change.is_tombstone() && into.changes.last().is_tombstone();
-            if !is_deleted_twice {
-                into.changes.push(change);
+            Self::Deleted { .. } | Self::Chain(_) => {
+                let chain = self.chain_mut();
+                for change in (0..newer.len()).map(|position| newer.change(position)) {
+                    let is_deleted_twice =
+                        change.is_tombstone() && chain.changes.last().is_tombstone();
+                    if !is_deleted_twice {
+                        chain.changes.push(change);
+                    }
+                }
+                chain.set_latest(newer.latest().cloned());
+                self.normalise();
             }
         }
-
-        let key = Box::from(into.key());
-        into.set_latest(&key, latest);
-        Self::Chain(into)
     }
 
-    /// Changes a [`KeyEntry::Chain`] to [`KeyEntry::Single`] if that loses no information.
+    /// Changes a [`KeyEntry::Chain`] to a smaller form if that loses no information.
     fn normalise(&mut self) {
-        let Self::Chain(chain) = self else { return };
-        if let Some(single) = chain.single() {
-            *self = Self::Single(single);
-        }
-    }
-}
-
-impl Single {
-    fn change(&self) -> Change {
-        let view = self.pair.without_value();
-        Change::new(RevKey::new(view.mod_revision, self.sub), Kind::of_put(view.lease))
-    }
-}
-
-impl Chain {
-    fn of(Single { pair, sub }: &Single) -> Self {
-        let view = pair.without_value();
-        let change = Change::new(RevKey::new(view.mod_revision, *sub), Kind::of_put(view.lease));
-        let first = Origin::of(&view);
-        let changes = Changes::one(change);
-        Self { key: None, first, changes, latest: Some(pair.clone()) }
-    }
-
-    fn key(&self) -> &[u8] {
-        match (&self.key, &self.latest) {
-            (Some(key), _) => key,
-            // Neither the default here nor the next arm is reached: `set_latest` stores a copy of
-            // the key unless the pair begins with it.
-            (None, Some(pair)) => pair.leading_key().unwrap_or_default(),
-            (None, None) => &[],
-        }
-    }
-
-    /// Converts the chain to the more compact [`Single`], or returns `None` if the conversion would
-    /// lose information.
-    fn single(&self) -> Option<Single> {
-        let pair = self.latest.as_ref()?;
-        if self.key.is_some() || self.changes.len() != 1 {
-            return None;
-        }
-
-        // `Single` stores only the sub revision, and reads everything else from the encoded pair.
-        // So the pair must agree with what the chain has recorded.
-        let only = self.changes.last();
-        let view = pair.without_value();
-        let key = pair.leading_key()?;
-        let pair_tells_all =
-            self.first == Origin::of(&view) && view.key == key && view.mod_revision == only.main;
-        pair_tells_all.then(|| Single { pair: pair.clone(), sub: only.revision().sub })
-    }
-
-    fn push(&mut self, change: Change, latest: Option<Latest>) {
-        self.changes.push(change);
-
-        // Usually the old and the new pair both begin with the key, so the key needs no copy.
-        if let (None, Some(pair)) = (&self.key, &latest)
-            && pair.leading_key() == Some(self.key())
+        if let Self::Chain(chain) = self
+            && let Some(compact) = chain.compact_form()
         {
-            self.latest = latest;
-            return;
+            *self = compact;
         }
-
-        // The change is a delete, the new pair does not begin with the key, or the chain has a copy
-        // of the key that might now be unnecessary.
-        let key = Box::from(self.key());
-        self.set_latest(&key, latest);
     }
+}
 
-    /// Replaces the latest pair, and keeps a copy of `key` unless the new pair begins with it.
-    fn set_latest(&mut self, key: &[u8], latest: Option<Latest>) {
-        let begins_with_key = latest.as_ref().is_some_and(|pair| pair.leading_key() == Some(key));
-        self.key = (!begins_with_key).then(|| Box::from(key));
-        self.latest = latest;
-    }
-
-    /// Removes the first change. Returns `false` and does nothing if it is the only one.
-    fn drop_first(&mut self) -> bool {
-        let Some(dropped) = self.changes.pop_first() else { return false };
-
-        // `self.first` has the create revision and the version at the oldest change, so it must be
-        // recomputed for the change that is now the oldest.
-        let next = self.changes.at(0);
-        self.first = if next.is_tombstone() {
-            Origin::default()
-        } else if dropped.is_tombstone() {
-            // A put after a tombstone creates the key anew.
-            Origin { create_revision: next.main, version: 1 }
-        } else {
-            Origin { version: self.first.version + 1, ..self.first }
-        };
-        true
-    }
-
-    /// Computes the create revision and the version of the put at `position` from the list of
-    /// changes.
-    fn counted_origin(&self, position: usize) -> Origin {
-        let mut begin = position;
-        while begin > 0 && !self.changes.at(begin - 1).is_tombstone() {
-            begin -= 1;
-        }
-
-        let puts_since = i64::try_from(position - begin).unwrap_or(i64::MAX);
-        let base = match begin {
-            // No tombstone precedes the put. A compaction may have removed the put that created the
-            // key, so counting starts from the values recorded for the oldest remaining change.
-            0 => self.first,
-            _ => Origin { create_revision: self.changes.at(begin).main, version: 1 },
-        };
-        Origin { create_revision: base.create_revision, version: base.version + puts_since }
-    }
+/// The change of a [`KeyEntry::Single`], with the key's create revision and version.
+#[inline]
+fn only_put(pair: &Latest, sub: u32) -> (Change, Origin) {
+    let view = pair.without_value();
+    let revision = RevKey::new(view.mod_revision, sub.into());
+    (Change::new(revision, Kind::of_put(view.lease)), Origin::of(&view))
 }
 
 impl PartialEq for KeyEntry {
     fn eq(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Single(single), Self::Single(other)) => single == other,
-            (Self::Chain(chain), Self::Chain(other)) => {
-                let changes = &chain.changes;
-                let others = &other.changes;
-                chain.key() == other.key()
-                    && chain.first == other.first
-                    && chain.latest == other.latest
-                    && changes.len() == others.len()
-                    && (0..changes.len())
-                        .all(|position| changes.at(position) == others.at(position))
-            }
-            (Self::Single(_), Self::Chain(_)) | (Self::Chain(_), Self::Single(_)) => false,
-        }
+        self.key() == other.key()
+            && self.first_origin() == other.first_origin()
+            && self.latest() == other.latest()
+            && self.len() == other.len()
+            && (0..self.len()).all(|position| self.change(position) == other.change(position))
     }
 }
 
@@ -496,13 +421,6 @@ impl KeyEntry {
         assert!(self.len() > 0, "key {key:?} has no change");
         assert!(last.main <= current_revision, "key {key:?} changed at {last:?} in the future");
 
-        let Self::Chain(chain) = self else {
-            let pair = self.latest().expect("a single entry has a pair");
-            let view = pair.without_value();
-            assert_eq!(view.key, key, "key of the only pair");
-            return;
-        };
-
         for position in 1..self.len() {
             let before = self.change(position - 1);
             let after = self.change(position);
@@ -511,7 +429,12 @@ impl KeyEntry {
             assert!(!twice, "key {key:?} deleted twice: {before:?} {after:?}");
         }
 
-        assert!(chain.single().is_none(), "key {key:?} could be stored as a single pair");
+        if let Self::Single { pair, .. } = self {
+            assert_eq!(pair.without_value().key, key, "key of the only pair");
+        }
+
+        let Self::Chain(chain) = self else { return };
+        assert!(chain.compact_form().is_none(), "key {key:?} could be stored without a chain");
         assert_eq!(chain.latest.is_none(), last.is_tombstone(), "latest pair of key {key:?}");
         if self.change(0).is_tombstone() {
             assert_eq!(chain.first, Origin::default(), "origin of tombstone of key {key:?}");
@@ -541,6 +464,30 @@ mod tests {
     }
 
     #[test]
+    fn neither_a_delete_nor_its_compaction_enlarges_a_key() {
+        let put = RevKey::new(Revision(1_000_000), 7);
+        let tombstone = RevKey::new(Revision(2_000_000), 900_000);
+        let view = KvView {
+            key: b"/registry/pods/default/web",
+            create_revision: put.main,
+            mod_revision: put.main,
+            version: 3,
+            value: b"1",
+            lease: 5,
+        };
+        let pair = view.encode_pair();
+        let mut entry = KeyEntry::with_put(&view, put, Latest::new(pair.clone()));
+        let before = (entry.change(0), entry.origin(0));
+
+        entry.tombstone(tombstone);
+        assert_eq!((entry.change(0), entry.origin(0)), before);
+        assert!(entry.forget(put));
+        assert_eq!((entry.len(), entry.last().revision()), (1, tombstone));
+        assert!(matches!(entry, KeyEntry::Deleted { .. }));
+        assert_eq!(entry.deleted_key().unwrap().bytes(), pair.len());
+    }
+
+    #[test]
     fn a_key_with_one_revision_allocates_no_list_at_any_sub_revision() {
         for sub in [0, 1, 499] {
             let put = |main, version| {
@@ -550,11 +497,11 @@ mod tests {
             let (first, second) = (RevKey::new(Revision(2), sub), RevKey::new(Revision(3), sub));
             let pair = Latest::new(put(2, 1).encode_pair());
             let mut entry = KeyEntry::with_put(&put(2, 1), first, pair);
-            assert!(matches!(entry, KeyEntry::Single(_)), "created with sub revision {sub}");
+            assert!(matches!(entry, KeyEntry::Single { .. }), "created with sub revision {sub}");
             entry.put(Change::new(second, Kind::Put), Latest::new(put(3, 2).encode_pair()));
             assert_eq!([0, 1].map(|at| entry.change(at).revision()), [first, second]);
             assert!(entry.forget(first));
-            assert!(matches!(entry, KeyEntry::Single(_)), "compacted with sub revision {sub}");
+            assert!(matches!(entry, KeyEntry::Single { .. }), "compacted with sub revision {sub}");
             assert_eq!(entry.last().revision(), second);
         }
     }

@@ -24,7 +24,7 @@ const FIXED64: u64 = 1;
 const LENGTH_DELIMITED: u64 = 2;
 const FIXED32: u64 = 5;
 /// Tag of the first field, the key.
-const KEY_TAG: u8 = 0x0a;
+pub(crate) const KEY_TAG: u8 = 0x0a;
 /// Varints below this value take a single byte.
 const ONE_BYTE_VARINT_END: u8 = 0x80;
 

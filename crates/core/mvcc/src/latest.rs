@@ -117,6 +117,11 @@ impl Latest {
         (self.0.first() != Some(&STUB_MARK)).then_some(&self.0)
     }
 
+    /// Whether the value is in memory, and so long that a stub would take less memory.
+    pub(crate) fn has_long_value(&self) -> bool {
+        self.whole().is_some() && self.value().size() > STUB_HEAD_BYTES
+    }
+
     /// All fields of the pair except its value, whether or not the value is in memory.
     #[inline]
     #[must_use]

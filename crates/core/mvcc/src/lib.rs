@@ -18,6 +18,7 @@ pub mod kv;
 pub mod lock_queue;
 
 mod changes;
+mod deleted_key;
 mod key_entry;
 mod latest;
 mod limits;
@@ -27,6 +28,7 @@ mod tree;
 
 mod compare;
 mod deletion;
+mod eviction;
 mod range;
 mod read_txn;
 mod scan;
@@ -42,6 +44,7 @@ mod restore;
 pub mod watch;
 
 pub use check::{check_delete, check_put, check_range, check_txn};
+pub use deleted_key::DeletedKey;
 pub use hash::{CompactionHash, HashPlan, HashReply};
 pub use history::{History, HistoryError, LeaseView, NoHistory};
 pub use latest::{Latest, Value};

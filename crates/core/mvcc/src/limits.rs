@@ -11,8 +11,12 @@ const SMALL_RESERVE_DIVISOR: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// The memory budget for the current `KeyValue` messages of all keys, in bytes. As long as the
-    /// messages take more than this, newly written values are kept only in the database.
+    /// messages take more than this, newly written values are kept only in the database, and older
+    /// values are dropped from memory.
     pub memory_bytes: usize,
+    /// The memory that a [restore](crate::Restorer) may use to sort rows, in addition to the index
+    /// that it builds. With less memory, a restore is slower.
+    pub sort_bytes: usize,
     /// A request that deletes more keys than this is normally carried out in steps of this many
     /// keys; see [`Store::delete_step`](crate::Store::delete_step).
     ///
@@ -24,7 +28,7 @@ pub struct Limits {
 
 impl Limits {
     /// All values stay in memory, and each delete is complete at once.
-    pub const NONE: Self = Self { memory_bytes: usize::MAX, keys_at_once: usize::MAX };
+    pub const NONE: Self = Self { memory_bytes: usize::MAX, sort_bytes: usize::MAX, keys_at_once: usize::MAX };
 
     /// Three quarters of [`Limits::memory_bytes`]. Large values, and all values loaded at startup,
     /// stay in memory only up to this limit. The last quarter is reserved for newly written small

@@ -9,6 +9,10 @@
 //! A *run* is a stretch of consecutive rows, and a *chunk* is the part of a run that is sorted at
 //! one time.
 //!
+//! A run takes several times the memory of the index that it becomes, above all if keys have many
+//! revisions. So a run that has reached [`Limits::sort_bytes`] is *folded* into the index at once,
+//! and a new run begins.
+//!
 //! Owns:       the store while it is being built.
 //! Uses:       `store`, `tree`, `key_entry`, `kv`.
 //! Never:      trusts the rows: a malformed row causes an error, not a panic. It starts no threads,
@@ -27,12 +31,16 @@ use crate::history::HistoryError;
 use crate::key_entry::KeyEntry;
 use crate::kv::{KvView, Pair};
 use crate::latest::Latest;
+use crate::limits::Limits;
 use crate::store::{NEVER_COMPACTED, Store};
 use crate::tree::{Tree, common_len};
 
 /// Number of new rows after which a [`Run`] sorts them by key. The sort merges the rows of each key
 /// into one index entry and frees the superseded values, so sorting in chunks saves memory.
 const CHUNK_ROWS: usize = 65_536;
+/// The memory that a row may take in a [`Run`] apart from its pair: its item, the sort's copy of
+/// the item, and a chain.
+const ROW_OVERHEAD_BYTES: usize = 256;
 /// The largest accepted main revision; it leaves room for further revisions.
 const MAIN_MAX: i64 = i64::MAX >> 1;
 
@@ -49,7 +57,12 @@ pub struct Restored {
 #[derive(Debug)]
 pub struct Restorer {
     store: Store,
+    /// The runs that are not in the index yet.
     runs: Vec<Run>,
+    /// The revision of the last row.
+    last: Option<RevKey>,
+    /// Whether any row has a lease.
+    names_leases: bool,
 }
 
 /// Turns consecutive rows of the `key` bucket, which come in revision order, into index entries in
@@ -75,6 +88,9 @@ pub struct Run {
     /// The memory that the pairs of `items` take, and its limit.
     held_bytes: usize,
     held_bytes_max: usize,
+    /// The memory that the rows take apart from their pairs, and the limit for both together.
+    overhead_bytes: usize,
+    bytes_max: usize,
     /// The position in `items` at which the next value is dropped if memory runs out. The items
     /// before this position have been handled already.
     without_values: usize,
@@ -101,37 +117,24 @@ impl Store {
         finished_compact: Option<Revision>,
         scheduled_compact: Option<Revision>,
     ) -> Result<Restored, HistoryError> {
-        let mut run = Run::new(usize::MAX);
+        let mut run = Run::new(Limits::NONE, 1);
         for (revision, tombstone, row) in rows {
             run.push(revision, tombstone, &row)?;
         }
 
-        let mut restorer = Restorer::new(finished_compact, scheduled_compact);
+        let mut restorer = Restorer::new(Limits::NONE);
         restorer.add(run)?;
-        restorer.finish()
+        restorer.finish(finished_compact, scheduled_compact)
     }
 }
 
 impl Restorer {
-    /// Begins a restore. The arguments are the values of `finishedCompactRev` and
-    /// `scheduledCompactRev` in the bucket `meta`.
+    /// Begins the restore of a store with these limits.
     #[must_use]
-    pub fn new(finished_compact: Option<Revision>, scheduled_compact: Option<Revision>) -> Self {
-        // A scheduled compaction may have deleted some rows before it was interrupted. So older
-        // revisions must be unreadable even if the compaction has not finished.
-        let finished = finished_compact.unwrap_or(NEVER_COMPACTED);
-        let compacted = finished.max(scheduled_compact.unwrap_or(NEVER_COMPACTED));
-
+    pub fn new(limits: Limits) -> Self {
         let mut store = Store::new();
-        store.finished_compaction = finished;
-        store.compacted_revision = compacted;
-        store.trimmed_revision = compacted;
-
-        // The current revision normally comes from the last row. But if the newest rows were
-        // tombstones, a compaction may have deleted them. The revision must not go back, so it is
-        // at least the compacted revision.
-        store.current_revision = store.current_revision.max(compacted);
-        Self { store, runs: Vec::new() }
+        store.set_limits(limits);
+        Self { store, runs: Vec::new(), last: None, names_leases: false }
     }
 
     /// Adds the next run, whose rows must follow those of the previous one.
@@ -142,32 +145,83 @@ impl Restorer {
     pub fn add(&mut self, run: Run) -> Result<(), HistoryError> {
         // A run without rows has no bounds, and adds nothing.
         let Some((first, last)) = run.bounds else { return Ok(()) };
-        let before = self.runs.last().and_then(|run| run.bounds).map(|(_, last)| last);
-        if before.is_some_and(|before| before >= first) {
-            return Err(out_of_order(first, before));
+        if self.last.is_some_and(|before| before >= first) {
+            return Err(out_of_order(first, self.last));
         }
 
+        self.last = Some(last);
+        self.names_leases |= run.names_leases;
         self.store.current_revision = self.store.current_revision.max(last.main);
         self.store.raises.extend(&run.raises);
+
+        let is_full = run.is_full();
         self.runs.push(run);
+        if is_full {
+            self.fold();
+        }
         Ok(())
     }
 
-    /// Builds the store.
+    /// Moves the entries of all runs into the index.
+    fn fold(&mut self) {
+        let entries = merge_runs(std::mem::take(&mut self.runs));
+        let Store { index, held_bytes, limits, .. } = &mut self.store;
+        let values_bytes_max = limits.bulk_bytes();
+
+        if index.len() == 0 {
+            *index = Tree::from_sorted(entries.inspect(|entry| *held_bytes += entry.held_bytes()));
+            return;
+        }
+
+        let mut key = Vec::new();
+        for mut entry in entries {
+            // Each run has kept values up to its own limit, which together may be too many.
+            *held_bytes += entry.held_bytes();
+            if *held_bytes > values_bytes_max {
+                entry.drop_value(held_bytes, values_bytes_max);
+            }
+
+            entry.key().clone_into(&mut key);
+            index.upsert(&key, |slot| {
+                let Some(older) = slot else { return (Some(entry), ()) };
+                *held_bytes -= older.held_bytes();
+                older.append(entry);
+                (None, ())
+            });
+        }
+        index.distrust_old_counts();
+        self.store.evict(values_bytes_max, usize::MAX);
+    }
+
+    /// Builds the store. The arguments are the values of `finishedCompactRev` and
+    /// `scheduledCompactRev` in the bucket `meta`.
     ///
     /// # Errors
     ///
-    /// If the compacted revision that was passed to [`Restorer::new`] is out of range.
-    pub fn finish(self) -> Result<Restored, HistoryError> {
-        let mut store = self.store;
-        if !(NEVER_COMPACTED..=Revision(MAIN_MAX)).contains(&store.compacted_revision) {
-            return Err(HistoryError(format!("compacted at {}", store.compacted_revision)));
+    /// If the compacted revision is out of range.
+    pub fn finish(
+        mut self,
+        finished_compact: Option<Revision>,
+        scheduled_compact: Option<Revision>,
+    ) -> Result<Restored, HistoryError> {
+        // A scheduled compaction may have deleted some rows before it was interrupted. So older
+        // revisions must be unreadable even if the compaction has not finished.
+        let finished = finished_compact.unwrap_or(NEVER_COMPACTED);
+        let compacted = finished.max(scheduled_compact.unwrap_or(NEVER_COMPACTED));
+        if !(NEVER_COMPACTED..=Revision(MAIN_MAX)).contains(&compacted) {
+            return Err(HistoryError(format!("compacted at {compacted}")));
         }
 
-        let names_leases = self.runs.iter().any(|run| run.names_leases);
-        let entries = merge_runs(self.runs);
-        let entries = entries.inspect(|entry| store.held_bytes += entry.held_bytes());
-        store.index = Tree::from_sorted(entries);
+        self.fold();
+        let Self { mut store, names_leases, .. } = self;
+        store.finished_compaction = finished;
+        store.compacted_revision = compacted;
+        store.trimmed_revision = compacted;
+
+        // The current revision normally comes from the last row. But if the newest rows were
+        // tombstones, a compaction may have deleted them. The revision must not go back, so it is
+        // at least the compacted revision.
+        store.current_revision = store.current_revision.max(compacted);
 
         // To find the keys that are attached to leases, every pair must be parsed. This is skipped
         // if no row had a lease.
@@ -184,10 +238,11 @@ impl Restorer {
 }
 
 impl Run {
-    /// Begins an empty run whose key-value pairs may take `bytes_max` of memory. Beyond that limit,
-    /// the oldest values are dropped from memory, and must be read from the database when needed.
+    /// Begins one of `count` runs that are filled at the same time, and that share the memory of
+    /// `limits`. Beyond its share of the memory for values, a run drops its oldest values, which
+    /// must then be read from the database when needed.
     #[must_use]
-    pub fn new(bytes_max: usize) -> Self {
+    pub fn new(limits: Limits, count: usize) -> Self {
         Self {
             bounds: None,
             raises: Vec::new(),
@@ -197,9 +252,18 @@ impl Run {
             is_sorted: true,
             names_leases: false,
             held_bytes: 0,
-            held_bytes_max: bytes_max,
+            held_bytes_max: limits.bulk_bytes() / count,
+            overhead_bytes: 0,
+            bytes_max: limits.sort_bytes / count,
             without_values: 0,
         }
+    }
+
+    /// Whether the run has used up its memory. The caller should then pass it to
+    /// [`Restorer::add`], and begin a new run.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.held_bytes + self.overhead_bytes > self.bytes_max
     }
 
     /// Adds the next row: its revision, whether it is a tombstone, and its value.
@@ -241,6 +305,7 @@ impl Run {
             false => KeyEntry::with_put(&view, revision, Latest::new(Pair::from(row))),
         };
         self.held_bytes += entry.held_bytes();
+        self.overhead_bytes += ROW_OVERHEAD_BYTES + if tombstone { row.len() } else { 0 };
         self.items.push(Item { head: head_of(&view.key[prefix_len..]), entry });
         self.is_sorted = false;
 
@@ -339,7 +404,7 @@ fn merge_runs(mut runs: Vec<Run>) -> impl Iterator<Item = KeyEntry> {
         // The later runs have the newer changes of the key, so they are appended in order.
         for later in &mut runs[at + 1..] {
             if later.as_slice().first().is_some_and(|front| front.compare(&item).is_eq()) {
-                item.entry = later.next()?.entry.append_to(item.entry);
+                item.entry.append(later.next()?.entry);
             }
         }
         Some(item.entry)
@@ -354,7 +419,7 @@ fn merge(items: &mut Vec<Item>) {
     items.dedup_by(|later, earlier| {
         let is_same = later.compare(earlier).is_eq();
         if is_same {
-            earlier.entry = later.entry.take().append_to(earlier.entry.take());
+            earlier.entry.append(later.entry.take());
         }
         is_same
     });

@@ -13,6 +13,7 @@ use proto::etcdserverpb::RangeRequest;
 use types::{KeyRange, RevKey, Revision};
 
 use crate::deletion::Deletions;
+use crate::eviction::Sweep;
 use crate::key_entry::KeyEntry;
 use crate::latest::Latest;
 use crate::limits::Limits;
@@ -44,6 +45,7 @@ pub struct Store {
     pub(crate) limits: Limits,
     /// The bytes of memory that the index uses for the latest key-value pairs of all keys.
     pub(crate) held_bytes: usize,
+    pub(crate) sweep: Sweep,
     /// The unfinished deletes. A delete of many keys hides the keys from reads at once, but writes
     /// their tombstones in later steps; see [`Store::delete_step`]. This field tracks the keys that
     /// still lack their tombstones.
@@ -81,6 +83,7 @@ impl Store {
             trimmed_revision: NEVER_COMPACTED,
             limits: Limits::NONE,
             held_bytes: 0,
+            sweep: Sweep::default(),
             deletions: Deletions::default(),
         }
     }
@@ -90,10 +93,17 @@ impl Store {
         self.limits = limits;
     }
 
+    /// Frees all keys of a store that is about to be replaced. Afterwards no revision can be read.
+    pub fn discard_keys(&mut self) {
+        let Self { current_revision, limits, .. } = *self;
+        let compacted_revision = current_revision + 1;
+        *self = Self { current_revision, compacted_revision, limits, ..Self::new() };
+    }
+
     /// The bytes of memory that the index uses for the latest key-value pairs of all keys. While
     /// this number exceeds [`Limits::memory_bytes`], new values are kept only in the database,
-    /// unless they are so short that dropping them would save no memory. Large values are dropped
-    /// earlier, from [`Limits::bulk_bytes`] on.
+    /// and each write drops older values. Values stay if they are so short that dropping them would
+    /// save no memory. New large values are dropped earlier, from [`Limits::bulk_bytes`] on.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.held_bytes

@@ -125,6 +125,12 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         self.counts.stable_since
     }
 
+    /// Must be called after a single [`Tree::upsert`] has given an entry several changes. They may
+    /// have deleted the entry and created it again, which the counts cannot have noticed.
+    pub(crate) fn distrust_old_counts(&mut self) {
+        distrust_old_counts(&mut self.root, &mut self.counts);
+    }
+
     /// The entry of a key.
     pub(crate) fn get(&self, key: &[u8]) -> Option<&E> {
         let mut node = &self.root;
@@ -174,6 +180,17 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             // least one of them, and no node below the root is empty.
             let only = children.children_mut().pop();
             self.root = only.map_or(Node::Leaf(Leaf::new(Vec::new())), |only| only.node);
+        }
+    }
+}
+
+/// Like [`Tree::distrust_old_counts`], for a subtree.
+fn distrust_old_counts<E>(node: &mut Node<E>, counts: &mut Counts) {
+    counts.stable_since = counts.stable_since.max(counts.changed_at);
+    if let Node::Inner(children) = node {
+        for at in 0..children.len() {
+            let child = children.child_mut(at);
+            distrust_old_counts(&mut child.node, &mut child.counts);
         }
     }
 }

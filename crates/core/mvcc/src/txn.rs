@@ -73,6 +73,15 @@ impl Event {
         self.key.len() + self.kv.len() + prev.map_or(0, |prev| prev.len())
     }
 
+    /// Estimates all memory that this event needs until it is sent to a watcher: the event in the
+    /// list of its revision, its copy in a queue, and its encoding.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        const OVERHEAD_BYTES: usize = 320;
+
+        OVERHEAD_BYTES + self.bytes() + self.kv.len()
+    }
+
     /// The pair before the event as watchers see it: `None` if the event created the key.
     #[must_use]
     pub fn previous(&self) -> Option<&PairRef> {

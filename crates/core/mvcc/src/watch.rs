@@ -47,7 +47,7 @@ use crate::txn::Event;
 use event_list::EventList;
 use index::Index;
 
-pub use chunk::{Chunk, FetchedChunk};
+pub use chunk::{Chunk, ChunkLimits, FetchedChunk};
 pub use contract::{Backlog, Created, Horizon, Refusal, Sink, Start, WatchSpec, WatcherKey};
 
 /// The size limit for the events of past revisions that stay in memory while no watcher is behind.

@@ -30,6 +30,9 @@ use crate::unread::Unread;
 
 /// The lease ID of a key that has no lease.
 const NO_LEASE: i64 = 0;
+/// For each of its changes, a request searches at most this many keys for values to drop.
+const SWEPT_KEYS_PER_CHANGE: usize = 64;
+
 /// Why a request ends before its changes are complete.
 pub(crate) enum Abort {
     Result(EtcdError),
@@ -131,6 +134,10 @@ impl<'a> Writer<'a> {
         // but must not set the store's revision back.
         self.store.current_revision = self.store.current_revision.max(self.revision());
         self.keep_within_budget();
+
+        // New keys take memory even without their values, so older values must give way.
+        let keys_max = self.events.len() * SWEPT_KEYS_PER_CHANGE;
+        self.store.evict(self.store.limits.memory_bytes, keys_max);
 
         let Self { ops, events, attach, unread, .. } = self;
         Outcome { reply, unread, ops, events, attach }

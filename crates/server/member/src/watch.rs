@@ -24,7 +24,7 @@ use std::time::Duration;
 use std::vec::Drain;
 
 use mvcc::Event;
-use mvcc::watch::{WatcherKey, Watchers};
+use mvcc::watch::{ChunkLimits, WatcherKey, Watchers};
 use parking_lot::{Mutex, MutexGuard};
 use types::{RangeSet, Revision};
 
@@ -84,6 +84,8 @@ pub(crate) struct WatchHub {
     /// Limit for the size of the events that queue up for the `Publish` step. It is a copy of
     /// [`MemoryBudget::watch_publish_bytes`]. [`WatchHub::resize`] updates the copy.
     publish_bytes: AtomicUsize,
+    /// A copy of [`MemoryBudget::revision_bytes`], updated in the same way.
+    revision_bytes: AtomicUsize,
     streams: AtomicUsize,
     next_stream: AtomicU64,
     /// Whether some queue may have grown beyond `Tuning::watch_min_bytes`, the size that every
@@ -103,6 +105,7 @@ impl WatchHub {
             published: tokio::sync::watch::Sender::new(revision),
             tuning,
             publish_bytes: AtomicUsize::new(tuning.memory.watch_publish_bytes),
+            revision_bytes: AtomicUsize::new(tuning.memory.revision_bytes()),
             streams: AtomicUsize::new(0),
             next_stream: AtomicU64::new(0),
             has_long_queues: AtomicBool::new(false),
@@ -114,6 +117,7 @@ impl WatchHub {
     pub(crate) fn resize(&self, memory: &MemoryBudget) {
         self.lock_table().watchers.set_recent_bytes(memory.watch_recent_bytes);
         self.publish_bytes.store(memory.watch_publish_bytes, Ordering::Relaxed);
+        self.revision_bytes.store(memory.revision_bytes(), Ordering::Relaxed);
     }
 
     /// Adds a stream, and returns its ID and its queue.
@@ -208,9 +212,12 @@ impl WatchHub {
         (free() / 2).max(self.tuning.watch_min_bytes)
     }
 
-    /// Returns the maximum size of a response to a watcher that is behind.
-    pub(crate) fn chunk_bytes(&self, free: &dyn Fn() -> usize) -> usize {
-        self.tuning.watch_chunk_bytes.min(self.queue_bytes(free))
+    /// Returns the limits for a response to a watcher that is behind.
+    pub(crate) fn chunk_limits(&self, free: usize) -> ChunkLimits {
+        ChunkLimits {
+            bytes: self.tuning.watch_chunk_bytes.min(self.queue_bytes(&|| free)),
+            revision_bytes: self.revision_bytes.load(Ordering::Relaxed).max(free),
+        }
     }
 
     /// If no memory is free, drops queued events. Their watchers read them from history later.
@@ -264,6 +271,6 @@ impl Waiting {
         self.revisions.clear();
         self.backlog_revisions = 0;
         self.backlog_bytes = 0;
-        self.skip_to = Some(revision);
+        self.skip_to = self.skip_to.max(Some(revision));
     }
 }

@@ -51,6 +51,7 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
         },
         store: StoreLimits {
             memory_bytes: Memory::of(config).value_bytes(),
+            sort_bytes: Memory::of(config).budget().sort_bytes(),
             keys_at_once: types::limits::DELETE_AT_ONCE_KEYS,
         },
         max_request_bytes: flags.max_request_bytes,

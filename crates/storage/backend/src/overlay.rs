@@ -2,8 +2,8 @@
 //!
 //! A *tombstone* is a row of the bucket `key` that records the deletion of a client's key. A
 //! tombstone has a value, unlike a change that deletes a row. A *large delete* is a range delete
-//! that is applied in several steps. Its many tombstones are packed into shared buffers to save
-//! memory.
+//! that is applied in several steps. Its many tombstones are *packed*: they share their keys with
+//! the key index.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use bolt::SortedBatch;
 use bytes::Bytes;
-use types::{Bucket, Op};
+use mvcc::DeletedKey;
+use types::{Bucket, Op, RevKey};
 
 use crate::tombstones::Tombstones;
 
@@ -54,10 +55,19 @@ impl Rows {
 
     /// Returns the changes of one bucket from the key `from` on, ascending.
     pub fn range(&self, bucket: Bucket, from: &[u8]) -> impl Iterator<Item = Change> {
+        let tombstones = self.tombstones_of(bucket).map(|tombstones| tombstones.range(from));
+        merge(tombstones, self.range_without_tombstones(bucket, from))
+    }
+
+    /// Like [`Rows::range`], without the rows that were added with [`Overlay::add_tombstones`].
+    pub fn range_without_tombstones(
+        &self,
+        bucket: Bucket,
+        from: &[u8],
+    ) -> impl Iterator<Item = Change> {
         let bounds = (Bound::Included(from), Bound::Unbounded);
         let rows = self.buckets.get(&bucket).map(|rows| rows.range::<[u8], _>(bounds));
-        let rows = rows.unwrap_or_default().map(|(key, value)| (key.clone(), value.clone()));
-        merge(self.tombstones_of(bucket).map(|tombstones| tombstones.range(from)), rows)
+        rows.unwrap_or_default().map(|(key, value)| (key.clone(), value.clone()))
     }
 
     fn tombstones_of(&self, bucket: Bucket) -> Option<&Tombstones> {
@@ -150,16 +160,12 @@ impl Overlay {
     }
 
     /// Adds the rows that record the deleted keys (*tombstones*) of one step of a large range
-    /// delete. The rows must have consecutive revisions. They are packed into one buffer to save
-    /// memory.
-    ///
-    /// # Panics
-    /// If a row has no value, or the keys differ in length.
-    pub fn add_tombstones(&mut self, rows: &[Op]) {
+    /// delete. The rows have consecutive sub revisions, from the revision `first` on.
+    pub fn add_tombstones(&mut self, first: RevKey, keys: Vec<DeletedKey>) {
         // The tombstones are stored outside `buckets`, but `to_batch` visits only the buckets in
         // that map. So the bucket `key` needs an entry there, even if the entry is empty.
         self.active.buckets.entry(Bucket::Key).or_default();
-        self.active.tombstones.add(rows);
+        self.active.tombstones.add(first, keys);
     }
 
     /// Returns the latest changes of one bucket from the key `from` on, ascending.
@@ -207,6 +213,14 @@ impl Overlay {
         part
     }
 
+    /// Returns an overlay with the changes that can be shared instead of copied: those that the
+    /// flusher has taken, and the tombstones of large deletes.
+    #[must_use]
+    pub fn shared_rows(&self) -> Self {
+        let active = Rows { tombstones: self.active.tombstones.clone(), ..Rows::default() };
+        Self { active, flushing: self.flushing.clone() }
+    }
+
     /// Returns the latest change of a row: `None` if the row is unchanged, and `Some(None)` if it
     /// is deleted.
     #[must_use]
@@ -244,10 +258,14 @@ mod tests {
 
     #[test]
     fn packed_tombstones_read_and_commit_like_separate_rows() {
-        let row = |number| Op::put(Bucket::Key, format!("{number:06}"), format!("{number}"));
+        let revision = |sub: usize| RevKey::new(types::Revision(2), sub.try_into().unwrap());
+        let key = |sub: usize| DeletedKey::from(sub.to_string().as_bytes());
+        let row = |sub| {
+            Op::put(Bucket::Key, revision(sub).to_tombstone().to_vec(), key(sub).row().to_vec())
+        };
         let (mut packed, mut separate) = (Overlay::new(), Overlay::new());
         for run in [7..8, 1..5, 9..PART_ROWS + 20, 6..7] {
-            packed.add_tombstones(&Vec::from_iter(run.clone().map(row)));
+            packed.add_tombstones(revision(run.start), run.clone().map(key).collect());
             separate.extend(run.map(row));
         }
         let [packed, separate] = [packed, separate].map(|mut overlay| {

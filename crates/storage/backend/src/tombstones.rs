@@ -1,52 +1,41 @@
 //! Stores the *tombstones* of large range deletes: the rows that record the deletion of a client's
-//! key. Consecutive rows are packed into one buffer, called a *run*, which takes much less memory
-//! than a map entry for each row.
+//! key. The rows with consecutive revisions form a *run*, which shares their keys with the key
+//! index. So a tombstone takes only 16 bytes here, however long its key is.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use types::Op;
+use mvcc::DeletedKey;
+use types::RevKey;
 
-/// The rows that record the keys removed by large range deletes, packed into [`Run`]s. Each run is
-/// indexed by its last key. The key ranges of the runs do not overlap.
+/// The tombstones of large deletes, in [`Run`]s. Each run is indexed by the key of its last row.
+/// The revisions of the runs do not overlap. Cloning copies no row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tombstones {
-    runs: BTreeMap<Bytes, Arc<Run>>,
+    runs: BTreeMap<Bytes, Run>,
     pub(crate) rows: usize,
-    /// The size of all keys and values.
+    /// The size of the rows' keys and values.
     pub(crate) bytes: usize,
 }
 
-/// Rows that are packed into one buffer. Their keys ascend, and all have the same length.
-#[derive(Debug)]
+/// Tombstones with consecutive sub revisions, from the revision `first` on.
+#[derive(Clone, Debug)]
 struct Run {
-    /// Each key, followed by its value.
-    data: Bytes,
-    key_len: usize,
-    /// Where each row begins in `data`.
-    starts: Vec<usize>,
+    first: RevKey,
+    keys: Arc<[DeletedKey]>,
 }
 
 impl Tombstones {
-    pub(crate) fn add(&mut self, rows: &[Op]) {
-        let Some(last) = rows.last() else { return };
+    pub(crate) fn add(&mut self, first: RevKey, keys: Vec<DeletedKey>) {
+        let Some(last) = keys.len().checked_sub(1) else { return };
+        let run = Run { first, keys: keys.into() };
+        let last = run.row_key(last);
 
-        let size = |row: &Op| row.key.len() + row.value.as_ref().map_or(0, Bytes::len);
-        let mut data = Vec::with_capacity(rows.iter().map(size).sum());
-        let mut starts = Vec::with_capacity(rows.len());
-        for row in rows {
-            assert_eq!(row.key.len(), last.key.len(), "tombstones have keys of one length");
-            starts.push(data.len());
-            data.extend_from_slice(&row.key);
-            data.extend_from_slice(row.value.as_ref().expect("a tombstone is a row with a value"));
-        }
-
-        self.rows += rows.len();
-        self.bytes += data.len();
-        let run = Run { data: data.into(), key_len: last.key.len(), starts };
-        self.runs.insert(last.key.clone(), Arc::new(run));
+        self.rows += run.keys.len();
+        self.bytes += run.keys.iter().map(|key| last.len() + key.row().len()).sum::<usize>();
+        self.runs.insert(last, run);
     }
 
     /// Returns the rows from the key `from` on, ascending.
@@ -55,18 +44,35 @@ impl Tombstones {
         // `from`.
         let runs = self.runs.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
         runs.flat_map(move |(_, run)| {
-            let first =
-                run.starts.partition_point(|start| run.data[*start..][..run.key_len] < *from);
-            (first..run.starts.len()).map(|position| run.row(position))
+            let rows = run.keys.iter().enumerate().skip(run.rows_before(from));
+            rows.map(|(position, key)| {
+                (run.row_key(position), Some(Bytes::copy_from_slice(key.row())))
+            })
         })
     }
 }
 
 impl Run {
-    fn row(&self, position: usize) -> (Bytes, Option<Bytes>) {
-        let start = self.starts[position];
-        let end = self.starts.get(position + 1).copied().unwrap_or(self.data.len());
-        let middle = start + self.key_len;
-        (self.data.slice(start..middle), Some(self.data.slice(middle..end)))
+    fn revision(&self, position: usize) -> RevKey {
+        RevKey::new(self.first.main, self.first.sub.saturating_add_unsigned(position as u64))
+    }
+
+    fn row_key(&self, position: usize) -> Bytes {
+        Bytes::copy_from_slice(&self.revision(position).to_tombstone())
+    }
+
+    /// The number of rows whose keys are less than `key`.
+    fn rows_before(&self, key: &[u8]) -> usize {
+        let mut low = 0;
+        let mut high = self.keys.len();
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.revision(middle).to_tombstone()[..] < *key {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        low
     }
 }

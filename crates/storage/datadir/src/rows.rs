@@ -12,7 +12,7 @@ use archive::Origin;
 use bolt::{UnlockedReader, View};
 use bytes::Bytes;
 use disk::Disk;
-use mvcc::{HashReply, History, HistoryError, Restorer, Run, Store};
+use mvcc::{HashReply, History, HistoryError, Store};
 use osdisk::OsDisk;
 use prost::Message as _;
 use proto::mvccpb::KeyValue;
@@ -239,10 +239,10 @@ impl Rows {
     /// Builds the key space without keeping values in memory.
     pub(crate) fn store(&self) -> Result<Store, BackupError> {
         let finished = self.compacted(FINISHED_COMPACT)?;
-        let mut restorer = Restorer::new(finished, self.compacted(SCHEDULED_COMPACT)?);
-        let value_bytes_max = 0;
-        restorer.add(apply::read_run(self, value_bytes_max)?).map_err(FatalError::from)?;
-        Ok(restorer.finish().map_err(FatalError::from)?.store)
+        let scheduled = self.compacted(SCHEDULED_COMPACT)?;
+        let without_values = mvcc::Limits { memory_bytes: 0, ..mvcc::Limits::NONE };
+        let restorer = apply::Source::read_keys(self, without_values)?;
+        Ok(restorer.finish(finished, scheduled).map_err(FatalError::from)?.store)
     }
 }
 
@@ -289,10 +289,6 @@ impl apply::Source for Rows {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), HistoryError> {
         self.0.scan(bucket.name(), from, visit).map_err(unreadable)
-    }
-
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, FatalError> {
-        Ok(vec![apply::read_run(self, bytes_max)?])
     }
 }
 

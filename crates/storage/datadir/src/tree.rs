@@ -207,10 +207,6 @@ impl apply::Source for Position {
     ) -> Result<(), HistoryError> {
         Ok(())
     }
-
-    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, FatalError> {
-        Ok(Vec::new())
-    }
 }
 
 /// Gives access to the v2 rows of a database and hides all others.
@@ -241,9 +237,5 @@ impl apply::Source for V2Rows<'_> {
             return apply::Source::scan(self.0, bucket, from, visit);
         }
         Ok(())
-    }
-
-    fn key_runs(&self, _: usize) -> Result<Vec<mvcc::Run>, FatalError> {
-        Ok(Vec::new())
     }
 }

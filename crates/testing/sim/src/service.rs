@@ -201,11 +201,9 @@ impl Service {
         let image = read_image(view.as_ref()).map_err(fault)?;
         write_image(disk.as_ref(), path, &image).map_err(fault)?;
         let view = &BoltEngine::open(disk.as_ref(), path, true).map_err(fault)?.view();
-        let mut restorer = mvcc::Restorer::new(None, None);
-        for run in (ViewSource { view: view.as_ref(), threads: 1 }).key_runs(0).map_err(fault)? {
-            restorer.add(run).map_err(fault)?;
-        }
-        let store = restorer.finish().map_err(fault)?.store;
+        let without_values = mvcc::Limits { memory_bytes: 0, ..mvcc::Limits::NONE };
+        let keys = ViewSource { view: view.as_ref(), threads: 1 }.read_keys(without_values);
+        let store = keys.map_err(fault)?.finish(None, None).map_err(fault)?.store;
         let history = OverlayHistory { overlay: &backend::Overlay::new(), view };
         let found = store.range(&requests::range(key), &history).map_err(fault)??;
         Ok(ClientResponse::Read {

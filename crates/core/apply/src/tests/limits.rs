@@ -150,10 +150,12 @@ impl Member {
     /// Runs one step of an unfinished delete; returns whether there was one.
     fn step(&mut self, key: Option<&Bytes>) -> bool {
         let Peer { machine, rows, .. } = &mut self.peer;
-        let Some(Continued { applied, position }) = machine.delete_step(key) else {
+        let Some(Continued { applied, position, keys }) = machine.delete_step(key) else {
             return false;
         };
         rows.write(&applied.ops);
+        let values = applied.ops.iter().map(|op| op.value.as_deref());
+        assert!(values.eq(keys.iter().map(|key| Some(key.row()))));
         let first = changes(&applied).next();
         assert!(first.is_none_or(|first| usize::try_from(first.sub) == Ok(position)));
         self.record(applied);
@@ -216,7 +218,7 @@ proptest! {
         script in vec((request(), range_request(), 0..20_u8), 1..80),
     ) {
         let mut free = Member::new(Limits::NONE);
-        let mut tight = Member::new(Limits { memory_bytes, keys_at_once });
+        let mut tight = Member::new(Limits { memory_bytes, sort_bytes: 1000, keys_at_once });
         let mut log = Vec::new();
         for (request, range, then) in script {
             let entry = free.peer.next(v3(&request));
@@ -302,4 +304,16 @@ fn the_value_cache_stays_within_its_limit_and_still_admits_small_values() {
     for peer in [peer, restarted] {
         assert!((LIMIT / 2..LIMIT).contains(&peer.machine.store().held_bytes()));
     }
+}
+
+#[test]
+fn values_give_way_to_new_keys() {
+    const LIMIT: usize = 50_000;
+    let limited = Settings { store: Limits { memory_bytes: LIMIT, ..Limits::NONE }, ..settings() };
+    let mut peer = Peer::with(limited);
+    for number in 0..1000 {
+        drop(peer.request(&put(&format!("key/{}", number * 7 % 1000), &"v".repeat(1000))));
+        assert!(peer.machine.store().held_bytes() <= LIMIT + 100, "after {number} keys");
+    }
+    assert!(peer.machine.store().held_bytes() > LIMIT - 2000, "no more values go than must");
 }

@@ -106,9 +106,16 @@ impl Watchers {
     /// handled yet; the caller must then call again with the same `chunk`.
     #[must_use]
     pub fn catch_up(&mut self, chunk: &mut FetchedChunk, sink: &mut dyn Sink) -> bool {
-        let FetchedChunk { backlog, horizon, events } = chunk;
+        let FetchedChunk { backlog, horizon, events, too_large } = chunk;
         let oldest = horizon.oldest(backlog.has_kept_up);
         let has_kept_up = backlog.has_kept_up;
+
+        for (lagging, bytes) in too_large.drain(..) {
+            if self.is_unchanged(&lagging, has_kept_up) {
+                self.end(lagging.key);
+                sink.too_large(lagging.key, lagging.next, bytes);
+            }
+        }
 
         // The revisions before `oldest` are compacted, so the chunk lacks them. A watcher that
         // needs one of these revisions is ended, because it would otherwise silently miss events.

@@ -15,11 +15,13 @@
 //!             watchers needs.
 //! Source:     etcd's v3 API; internals/disk-formats.md.
 
+use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use types::{RevKey, Revision, limits};
 
+use super::contract::Lagging;
 use super::event_list::EventList;
 use super::index::Index;
 use super::{Backlog, Horizon};
@@ -46,6 +48,24 @@ pub struct Chunk {
     events: Vec<(Revision, Event)>,
     /// The positions of the events whose previous pairs [`Chunk::look_up`] has yet to find.
     without_previous: Vec<usize>,
+    /// The watchers whose next revision does not fit into memory, each with the size of the events
+    /// that were read until that became clear. They are no longer in `backlog`.
+    too_large: Vec<(Lagging, usize)>,
+}
+
+/// The limits of one [`Chunk`].
+#[derive(Clone, Copy, Debug)]
+pub struct ChunkLimits {
+    /// The chunk ends after the revision with which its events reach this size.
+    pub bytes: usize,
+    /// The most [memory](Event::memory_bytes) that the events of one revision may take. A watcher
+    /// that needs more is ended.
+    pub revision_bytes: usize,
+}
+
+/// The events of a chunk's first revision have exceeded [`ChunkLimits::revision_bytes`].
+struct Overflow {
+    bytes: usize,
 }
 
 /// A complete chunk, for [`Watchers::catch_up`](super::Watchers::catch_up).
@@ -54,6 +74,7 @@ pub struct FetchedChunk {
     pub(super) backlog: Backlog,
     pub(super) horizon: Horizon,
     pub(super) events: EventList<Event>,
+    pub(super) too_large: Vec<(Lagging, usize)>,
 }
 
 /// Counts the events and bytes collected for one response, and tells when to stop. Revisions are
@@ -74,8 +95,7 @@ impl Store {
 
 impl Chunk {
     /// Reads the events that the watchers of `backlog` need, roughly as many as fit into one
-    /// response. Revisions are never split: the chunk ends after the revision with which its events
-    /// reach `bytes_max`.
+    /// response. Revisions are never split.
     ///
     /// The caller must call [`Store::horizon`] and open the database view `history` under one lock
     /// on the store. Otherwise a compaction could delete rows between the two calls, and events
@@ -88,26 +108,45 @@ impl Chunk {
         history: &dyn History,
         backlog: Backlog,
         horizon: Horizon,
-        bytes_max: usize,
+        limits: ChunkLimits,
     ) -> Result<Self, HistoryError> {
+        let mut chunk = Self {
+            backlog,
+            horizon,
+            bytes_max: limits.bytes,
+            events: Vec::new(),
+            without_previous: Vec::new(),
+            too_large: Vec::new(),
+        };
+        while let Some(overflow) = chunk.scan(history, limits.revision_bytes)? {
+            chunk.remove_watchers(&overflow);
+        }
+        Ok(chunk)
+    }
+
+    /// Adds the events for the watchers of `self.backlog`, unless the first revision is too large.
+    fn scan(
+        &mut self,
+        history: &dyn History,
+        revision_bytes_max: usize,
+    ) -> Result<Option<Overflow>, HistoryError> {
         // Watchers whose history is compacted are left out here; `catch_up` ends them.
-        let oldest = horizon.oldest(backlog.has_kept_up);
+        let oldest = self.horizon.oldest(self.backlog.has_kept_up);
         let mut index = Index::new();
         // If all watchers are left out, `first` stays beyond `backlog.to`, and no event is read.
-        let mut first = backlog.to + 1;
-        for (position, watcher) in backlog.watchers.iter().enumerate() {
+        let mut first = self.backlog.to + 1;
+        for (position, watcher) in self.backlog.watchers.iter().enumerate() {
             if watcher.next >= oldest {
                 index.insert(&watcher.spec.range, position);
                 first = first.min(watcher.next);
             }
         }
 
-        let mut chunk =
-            Self { backlog, horizon, bytes_max, events: Vec::new(), without_previous: Vec::new() };
-        let mut size = ChunkSize::new(bytes_max);
+        let mut size = ChunkSize::new(self.bytes_max);
         let mut scanned_rows = 0;
         let mut scanned_bytes = 0;
         let mut last = first;
+        let mut revision_bytes = 0;
         let mut outcome = Ok(());
         history.scan(RevKey::new(first, 0), &mut |RevKey { main, .. }, tombstone, row| {
             // Clients expect the events of a revision together, so even a full chunk ends only
@@ -116,29 +155,82 @@ impl Chunk {
                 || scanned_rows >= SCANNED_ROWS_MAX
                 || scanned_bytes >= SCANNED_BYTES_MAX;
             let is_new_revision = main > last;
-            if main > chunk.backlog.to || (is_full && is_new_revision) {
-                // After the delivery, the watchers continue at `backlog.to + 1`. So `to` must not
-                // be beyond the last revision that was read, or they would skip events.
-                chunk.backlog.to = chunk.backlog.to.min(main - 1);
+            if main > self.backlog.to || (is_full && is_new_revision) {
+                self.end_before(main);
                 return ControlFlow::Break(());
             }
 
+            if is_new_revision {
+                revision_bytes = 0;
+            }
             scanned_rows += 1;
             scanned_bytes += row.len();
             last = main;
 
             let kind = if tombstone { EventKind::Delete } else { EventKind::Put };
-            match chunk.add_if_watched(&index, main, kind, row) {
-                Ok(true) => size.add(1, row.len()),
-                Ok(false) => {}
-                Err(fault) => {
-                    outcome = Err(fault);
-                    return ControlFlow::Break(());
+            match self.add_if_watched(&index, main, kind, row) {
+                Ok(true) => {
+                    size.add(1, row.len());
+                    revision_bytes += self.events.last().map_or(0, |(_, it)| it.memory_bytes());
                 }
+                Ok(false) => {}
+                Err(fault) => outcome = Err(fault),
             }
-            ControlFlow::Continue(())
+
+            let must_stop = outcome.is_err() || revision_bytes > revision_bytes_max;
+            if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        outcome.map(|()| chunk)
+        outcome?;
+
+        if revision_bytes <= revision_bytes_max {
+            return Ok(None);
+        }
+        // The watchers must get the earlier revisions before any of them is ended.
+        if last > first {
+            self.end_before(last);
+            return Ok(None);
+        }
+        Ok(Some(Overflow { bytes: revision_bytes }))
+    }
+
+    /// Drops `revision` and all later revisions from the chunk. After the delivery, the watchers
+    /// continue at `backlog.to + 1`, so `to` must not be beyond the last complete revision.
+    fn end_before(&mut self, revision: Revision) {
+        self.backlog.to = self.backlog.to.min(revision - 1);
+
+        let kept = self.events.partition_point(|(other, _)| *other < revision);
+        self.events.truncate(kept);
+        self.without_previous.retain(|position| *position < kept);
+    }
+
+    /// Makes the group of watchers smaller after an overflow, and drops the events read so far.
+    fn remove_watchers(&mut self, overflow: &Overflow) {
+        let events = std::mem::take(&mut self.events);
+        self.without_previous.clear();
+
+        // The events are all of one revision. A range is contiguous, so a watcher needs all of them
+        // if it needs the lowest and the highest key, and each kind that occurs.
+        let keys = || events.iter().map(|(_, event)| &event.key);
+        let ends = Vec::from_iter(keys().min().into_iter().chain(keys().max()));
+        let has_kind = |kind: &EventKind| events.iter().any(|(_, event)| event.kind == *kind);
+        let kinds = Vec::from_iter([EventKind::Put, EventKind::Delete].into_iter().filter(has_kind));
+        let needs_all = |watcher: &Lagging| {
+            events.first().is_some_and(|(revision, _)| watcher.next == *revision)
+                && ends.iter().all(|key| watcher.spec.range.contains(key))
+                && kinds.iter().all(|kind| watcher.spec.wants(*kind))
+        };
+
+        let watchers = std::mem::take(&mut self.backlog.watchers);
+        let (too_large, mut others): (VecDeque<_>, VecDeque<_>) =
+            watchers.into_iter().partition(needs_all);
+
+        // The revision may fit for each watcher alone. The watchers that leave the group keep their
+        // places in the queue, and share a later read.
+        if too_large.is_empty() {
+            others.truncate(others.len() / 2);
+        }
+        self.too_large.extend(too_large.into_iter().map(|watcher| (watcher, overflow.bytes)));
+        self.backlog.watchers = others;
     }
 
     /// Adds the event for a row and returns true, if one of the watchers needs it.
@@ -230,7 +322,7 @@ impl Chunk {
     /// If the rows cannot be read.
     pub fn fetch(self, history: &dyn History) -> Result<FetchedChunk, HistoryError> {
         assert!(!self.needs_look_up(), "previous pairs would be missing");
-        let Self { mut backlog, horizon, bytes_max, mut events, .. } = self;
+        let Self { mut backlog, horizon, bytes_max, mut events, too_large, .. } = self;
 
         let mut bytes = 0;
         let mut last = None;
@@ -254,7 +346,7 @@ impl Chunk {
         }
 
         events.truncate(events.partition_point(|(revision, _)| *revision <= backlog.to));
-        Ok(FetchedChunk { backlog, horizon, events: EventList::new(events) })
+        Ok(FetchedChunk { backlog, horizon, events: EventList::new(events), too_large })
     }
 }
 
@@ -278,7 +370,6 @@ mod tests {
     use types::KeyRange;
 
     use super::*;
-    use crate::watch::contract::Lagging;
     use crate::watch::{WatchSpec, WatcherKey};
 
     struct RaisedRevision;
@@ -311,7 +402,8 @@ mod tests {
         let watchers = [Lagging { key: WatcherKey { stream: 0, id: 0 }, next: at, spec }].into();
         let backlog = Backlog { from: at, to: at, has_kept_up: false, watchers };
 
-        let chunk = Chunk::read(&RaisedRevision, backlog, Store::new().horizon(), 1000).unwrap();
+        let limits = ChunkLimits { bytes: 1000, revision_bytes: 1000 };
+        let chunk = Chunk::read(&RaisedRevision, backlog, Store::new().horizon(), limits).unwrap();
         assert!(chunk.events.is_empty());
     }
 }

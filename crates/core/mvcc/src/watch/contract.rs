@@ -144,6 +144,10 @@ pub trait Sink {
     /// must accept this even if the stream has no room.
     fn compacted(&mut self, watcher: WatcherKey, compact_revision: Revision);
 
+    /// Tells a watcher that it has ended, because its events of `revision` need at least `bytes` of
+    /// memory, which the member lacks. The sink must accept this even if the stream has no room.
+    fn too_large(&mut self, watcher: WatcherKey, revision: Revision, bytes: usize);
+
     /// Tells a watcher that it has received everything up to `revision`. The sink must accept this
     /// even if the stream has no room.
     fn progress(&mut self, watcher: WatcherKey, revision: Revision);

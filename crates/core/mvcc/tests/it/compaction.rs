@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use mvcc::kv::KvView;
-use mvcc::{Restorer, Run, Store};
+use mvcc::{Limits, Restorer, Run, Store};
 use types::{EtcdError, LeaseId, RevKey, Revision};
 
 use crate::rows::{Fixture, bytes, put, put_op, range, show_all, success};
@@ -221,7 +221,7 @@ fn keys_are_restored_in_order_whatever_prefix_they_share() {
 fn malformed_rows_are_errors() {
     let pair = KvView { key: b"k", ..KvView::default() }.encode();
     let push = |rows: &[(RevKey, Bytes)]| {
-        let mut run = Run::new(usize::MAX);
+        let mut run = Run::new(Limits::NONE, 1);
         rows.iter().try_for_each(|(at, pair)| run.push(*at, false, pair))
     };
     let at = |main, sub| (RevKey::new(main, sub), pair.clone());
@@ -236,8 +236,8 @@ fn malformed_rows_are_errors() {
     ] {
         assert!(push(&rows).is_err(), "{rows:?}");
     }
-    assert!(Restorer::new(None, Some(Revision::MAX)).finish().is_err());
-    assert!(Restorer::new(Some(Revision(-2)), Some(Revision(-7))).finish().is_err());
+    assert!(Restorer::new(Limits::NONE).finish(None, Some(Revision::MAX)).is_err());
+    assert!(Restorer::new(Limits::NONE).finish(Some(Revision(-2)), Some(Revision(-7))).is_err());
 }
 
 /// If a tombstone has no put before it, etcd logs a warning and continues. This server ignores such

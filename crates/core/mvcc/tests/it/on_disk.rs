@@ -31,7 +31,7 @@ impl ReplyMemory for Limited {
 /// Returns a store whose values are all on disk.
 fn filled() -> Fixture {
     let mut fixture = Fixture::default();
-    fixture.store.set_limits(Limits { memory_bytes: 0, keys_at_once: 5 });
+    fixture.store.set_limits(Limits { memory_bytes: 0, keys_at_once: 5, ..Limits::NONE });
     overwrite(&mut fixture, 0);
     fixture
 }

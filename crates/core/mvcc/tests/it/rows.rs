@@ -52,19 +52,25 @@ impl Rows {
             Store::restore(rows, self.finished.map(Revision), self.scheduled.map(Revision))
                 .unwrap();
         restored.store.check_invariants();
-        for (run_len, chunk_len, bytes_max) in [(1, 1, usize::MAX), (3, 2, 0), (7, 3, 100)] {
-            assert_eq!(self.restore_in_runs(run_len, chunk_len, bytes_max), restored);
+        for (run_len, chunk_len, memory_bytes, sort_bytes) in
+            [(1, 1, usize::MAX, usize::MAX), (3, 2, 0, usize::MAX), (7, 3, 100, 0)]
+        {
+            let limits = mvcc::Limits { memory_bytes, sort_bytes, ..mvcc::Limits::NONE };
+            let found = self.restore_in_runs(run_len, chunk_len, limits);
+            found.store.check_invariants();
+            assert_eq!(found, restored);
+            assert_eq!(past_counts(&found.store), past_counts(&restored.store));
         }
         restored
     }
 
     /// Restores a store from several runs, as several threads would do. Each run is sorted several
     /// times while it is being filled.
-    fn restore_in_runs(&self, run_len: usize, chunk_len: usize, bytes_max: usize) -> Restored {
-        let mut restorer = Restorer::new(self.finished.map(Revision), self.scheduled.map(Revision));
+    fn restore_in_runs(&self, run_len: usize, chunk_len: usize, limits: mvcc::Limits) -> Restored {
+        let mut restorer = Restorer::new(limits);
         let rows: Vec<_> = self.key.iter().collect();
         for rows in rows.chunks(run_len) {
-            let mut run = Run::new(bytes_max);
+            let mut run = Run::new(limits, 1);
             for chunk in rows.chunks(chunk_len) {
                 for (at, (kind, pair)) in chunk {
                     run.push(**at, *kind, pair).unwrap();
@@ -73,7 +79,7 @@ impl Rows {
             }
             restorer.add(run).unwrap();
         }
-        restorer.finish().unwrap()
+        restorer.finish(self.finished.map(Revision), self.scheduled.map(Revision)).unwrap()
     }
 
     /// At most `len` rows after `after`, up to main revision `at`, with their user keys.
@@ -81,6 +87,22 @@ impl Rows {
         let due = self.key.iter().filter(|(row, _)| **row > after && row.main <= Revision(at));
         due.take(len).map(|(row, (kind, pair))| (*row, *kind, key_of(pair).unwrap())).collect()
     }
+}
+
+/// The number of keys at some of the latest revisions.
+fn past_counts(store: &Store) -> Vec<i64> {
+    let oldest = store.compacted_revision().0.max(1);
+    let count = |revision| {
+        let all = RangeRequest {
+            key: vec![0].into(),
+            range_end: vec![0].into(),
+            count_only: true,
+            revision,
+            ..Default::default()
+        };
+        store.range(&all, &mvcc::NoHistory).unwrap().unwrap().count
+    };
+    (oldest..=store.current_revision().0).rev().take(8).map(count).collect()
 }
 
 impl History for Rows {

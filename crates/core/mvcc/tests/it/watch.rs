@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair};
 use mvcc::watch::{
-    Chunk, Created, FetchedChunk, Refusal, Sink, Start, WatchSpec, WatcherKey, Watchers,
+    Chunk, ChunkLimits, Created, FetchedChunk, Refusal, Sink, Start, WatchSpec, WatcherKey, Watchers,
 };
 use mvcc::{Event, EventKind, Limits};
 use proptest::prelude::*;
@@ -21,6 +21,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 enum Message {
     Events { header: i64, events: Vec<(EventKind, Bytes, i64, Option<Pair>)> },
     Compacted(i64),
+    TooLarge(i64),
     Progress(i64),
 }
 
@@ -62,6 +63,10 @@ impl Sink for Recorder {
         self.messages.entry(watcher).or_default().push(Message::Compacted(compact_revision));
     }
 
+    fn too_large(&mut self, watcher: WatcherKey, Revision(revision): Revision, _: usize) {
+        self.messages.entry(watcher).or_default().push(Message::TooLarge(revision));
+    }
+
     fn progress(&mut self, watcher: WatcherKey, Revision(revision): Revision) {
         self.messages.entry(watcher).or_default().push(Message::Progress(revision));
     }
@@ -74,7 +79,7 @@ impl Recorder {
             self.messages.get(&watcher).into_iter().flatten().filter_map(
                 |messages| match messages {
                     Message::Events { events, .. } => Some(events),
-                    Message::Compacted(_) | Message::Progress(_) => None,
+                    Message::Compacted(_) | Message::TooLarge(_) | Message::Progress(_) => None,
                 },
             );
         events.flatten().map(|(_, key, revision, _)| (key.clone(), *revision)).collect()
@@ -89,6 +94,7 @@ struct Bench {
     log: Vec<(i64, Vec<Event>)>,
     /// What catching up has read.
     reads: Reads,
+    revision_bytes: usize,
 }
 
 impl Bench {
@@ -99,6 +105,7 @@ impl Bench {
             recorder: Recorder::default(),
             log: Vec::new(),
             reads: Reads::default(),
+            revision_bytes: usize::MAX,
         }
     }
 
@@ -176,7 +183,8 @@ impl Bench {
         let Fixture { store, rows } = &self.fixture;
         let history = Counted { rows, reads: &self.reads };
         let backlog = self.watchers.plan_backlog()?;
-        let mut chunk = Chunk::read(&history, backlog, store.horizon(), bytes_max).unwrap();
+        let limits = ChunkLimits { bytes: bytes_max, revision_bytes: self.revision_bytes };
+        let mut chunk = Chunk::read(&history, backlog, store.horizon(), limits).unwrap();
         while chunk.needs_look_up() {
             chunk.look_up(store, 2);
         }
@@ -371,7 +379,7 @@ fn filters_and_prev_kv_apply_to_both_live_and_past_events() {
             let messages = bench.recorder.messages.get(&keys[key]).cloned().unwrap_or_default();
             let events = messages.into_iter().flat_map(|messages| match messages {
                 Message::Events { events, .. } => events,
-                Message::Compacted(_) | Message::Progress(_) => Vec::new(),
+                Message::Compacted(_) | Message::TooLarge(_) | Message::Progress(_) => Vec::new(),
             });
             let view = |(_, _, revision, prev): (EventKind, Bytes, i64, Option<Pair>)| {
                 let value = |pair: Pair| KvView::parse(&pair).unwrap().value.to_vec();
@@ -522,7 +530,7 @@ fn a_response_covers_at_most_a_thousand_complete_revisions() {
         .iter()
         .map(|messages| match messages {
             Message::Events { events, .. } => events.len(),
-            Message::Compacted(_) | Message::Progress(_) => 0,
+            Message::Compacted(_) | Message::TooLarge(_) | Message::Progress(_) => 0,
         })
         .collect();
     assert_eq!(sizes, [1000, 502]);
@@ -699,6 +707,8 @@ fn previous_values_count_towards_a_chunk_and_those_beyond_it_stay_on_disk() {
 
         fn compacted(&mut self, _: WatcherKey, _: Revision) {}
 
+        fn too_large(&mut self, _: WatcherKey, _: Revision, _: usize) {}
+
         fn progress(&mut self, _: WatcherKey, _: Revision) {}
     }
 
@@ -752,4 +762,33 @@ fn watchers_that_come_after_a_revision_was_narrowed_get_all_their_events() {
     for watcher in [during, after] {
         assert_eq!(bench.recorder.seen(watcher), [("a".into(), 4), ("b".into(), 4)]);
     }
+}
+
+#[test]
+fn a_revision_beyond_memory_ends_only_the_watchers_that_need_too_much_of_it() {
+    let keys = ["a1", "a2", "a3", "b1", "b2", "b3"];
+    let mut bench = Bench::new();
+    keys.iter().for_each(|key| bench.put(key, ""));
+    bench.delete("a", "z");
+    bench.revision_bytes = 3 * bench.log[6].1[0].memory_bytes();
+    bench.put("a1", "");
+    bench.restart();
+
+    let range = |from: &'static str, to: &'static str| WatchSpec {
+        range: KeyRange::Interval(from.into(), to.into()),
+        ..all()
+    };
+    let halves = [bench.create(0, range("a", "b"), 8), bench.create(1, range("b", "c"), 8)];
+    let early = bench.create(2, all(), 7);
+    let late = bench.create(3, all(), 9);
+    let puts_only = bench.create(4, WatchSpec { no_delete: true, ..all() }, 8);
+    bench.catch_up_all();
+
+    let seen = |watcher| bench.recorder.seen(watcher);
+    assert_eq!(seen(halves[0]), pairs(&[("a1", 8), ("a2", 8), ("a3", 8), ("a1", 9)]));
+    assert_eq!(seen(halves[1]), pairs(&[("b1", 8), ("b2", 8), ("b3", 8)]));
+    assert_eq!(seen(late), pairs(&[("a1", 9)]));
+    assert_eq!(seen(puts_only), pairs(&[("a1", 9)]));
+    assert_eq!(seen(early), pairs(&[("b3", 7)]));
+    assert_eq!(bench.recorder.messages[&early].last(), Some(&Message::TooLarge(8)));
 }

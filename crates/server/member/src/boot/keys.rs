@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use apply::{FatalError, Source};
 use backend::View;
 use bytes::Bytes;
-use mvcc::{HistoryError, Run};
+use mvcc::{HistoryError, Limits, Restorer};
 use types::Bucket;
 use wal::snap::SnapStore;
 
@@ -20,9 +20,7 @@ use crate::shared::history::ViewSource;
 /// then does not have to read the bucket `key` again.
 #[derive(Default)]
 pub(super) struct KeysAhead {
-    runs: Cell<Option<Result<Vec<Run>, FatalError>>>,
-    /// The memory limit for values, in bytes, with which `runs` were read.
-    bytes_max: usize,
+    keys: Cell<Option<(Limits, Result<Restorer, FatalError>)>>,
 }
 
 impl KeysAhead {
@@ -42,29 +40,29 @@ impl KeysAhead {
             return (Self::default(), work());
         }
 
-        let bytes_max = options.store.bulk_bytes();
-        let read = || ViewSource { view, threads }.key_runs(bytes_max);
+        let limits = options.store;
+        let read = || (limits, ViewSource { view, threads }.read_keys(limits));
         std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name("restore".to_owned());
             // If the thread cannot be started, the restore reads the keys itself.
             let reader = thread.spawn_scoped(scope, read).ok();
             let done = work();
-            let runs = reader.map(|reader| {
+            let keys = reader.map(|reader| {
                 reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             });
-            (Self { runs: Cell::new(runs), bytes_max }, done)
+            (Self { keys: Cell::new(keys) }, done)
         })
     }
 
     /// Returns the source from which the state is restored. It supplies the keys that were read
     /// ahead, and reads everything else from `rest`.
     pub(super) fn with(self, rest: ViewSource<'_>) -> impl Source {
-        Joined { keys: self, rest }
+        Joined { ahead: self, rest }
     }
 }
 
 struct Joined<'a> {
-    keys: KeysAhead,
+    ahead: KeysAhead,
     rest: ViewSource<'a>,
 }
 
@@ -82,14 +80,10 @@ impl Source for Joined<'_> {
         self.rest.scan(bucket, from, visit)
     }
 
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<Run>, FatalError> {
-        // `bytes_max` decides which values stay in memory, so keys that were read ahead with
-        // another limit cannot be used.
-        if let Some(runs) = self.keys.runs.take()
-            && self.keys.bytes_max == bytes_max
-        {
-            return runs;
-        }
-        self.rest.key_runs(bytes_max)
+    fn read_keys(&self, limits: Limits) -> Result<Restorer, FatalError> {
+        // The limits decide which values stay in memory, so keys that were read ahead with other
+        // limits cannot be used.
+        let ahead = self.ahead.keys.take().filter(|(used, _)| *used == limits);
+        ahead.map_or_else(|| self.rest.read_keys(limits), |(_, keys)| keys)
     }
 }

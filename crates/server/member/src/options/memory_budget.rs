@@ -12,6 +12,11 @@ const MEMORY_MIN_BYTES: u64 = 128 << 20;
 const BACKLOG_DIVISOR: u64 = 8;
 /// The appends that a follower has not acknowledged may take 1/32 of the memory.
 const IN_FLIGHT_DIVISOR: u64 = 32;
+/// Sorting the rows of the database, at a start or for a received snapshot, may take 1/8 of the
+/// memory.
+const SORT_DIVISOR: usize = 8;
+/// The events of one revision may always take 1/16 of the memory, and more if more is free.
+const REVISION_DIVISOR: usize = 16;
 /// Each buffer of rows or watch events may take 1/64 of the memory.
 const BUFFER_DIVISOR: u64 = 64;
 
@@ -65,6 +70,18 @@ impl MemoryBudget {
     pub fn with_soft_limit(self, bytes: u64) -> Self {
         let soft = Self::of(bytes.min(self.total_bytes as u64));
         Self { total_bytes: self.total_bytes, raft: self.raft, ..soft }
+    }
+
+    /// Returns the value for [`mvcc::Limits::sort_bytes`].
+    #[must_use]
+    pub fn sort_bytes(&self) -> usize {
+        self.total_bytes / SORT_DIVISOR
+    }
+
+    /// Returns the memory that the events of one revision may take even if none is free.
+    #[must_use]
+    pub fn revision_bytes(&self) -> usize {
+        self.total_bytes / REVISION_DIVISOR
     }
 
     /// Returns the limit for the proposals waiting to enter the log.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use backend::{EngineError, Overlay, Reader, View};
 use bolt::Cursor;
 use bytes::Bytes;
-use mvcc::{History, HistoryError};
+use mvcc::{History, HistoryError, Limits, Restorer};
 use types::{Bucket, RevKey, Revision, with_causes};
 
 /// A reader that must not block gives up after this many values, which take about 50 µs.
@@ -131,32 +131,33 @@ impl apply::Source for ViewSource<'_> {
         self.view.scan(bucket, from, visit).map_err(|error| read_error(&error))
     }
 
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, apply::FatalError> {
-        let count = self.threads.max(1);
-        let read = |index| {
-            apply::collect_run(bytes_max / count, |add| {
-                self.view
-                    .scan_part(Bucket::Key, (index, count), add)
-                    .map_err(|error| read_error(&error))
-            })
+    fn read_keys(&self, limits: Limits) -> Result<Restorer, apply::FatalError> {
+        self.read_parts(limits, self.threads.max(1))
+    }
+}
+
+impl ViewSource<'_> {
+    /// Reads the first `count` parts of the bucket `key`: the last of them on this thread, and
+    /// meanwhile the earlier parts on other threads.
+    fn read_parts(&self, limits: Limits, count: usize) -> Result<Restorer, apply::FatalError> {
+        let Some(own) = count.checked_sub(1) else { return Ok(Restorer::new(limits)) };
+        let parts = self.threads.max(1);
+        let scan = |add: &mut dyn FnMut(&[u8], &[u8])| {
+            self.view.scan_part(Bucket::Key, (own, parts), add).map_err(|error| read_error(&error))
         };
 
+        let read_earlier = || self.read_parts(limits, own);
         std::thread::scope(|scope| {
-            let start = |index| {
-                let thread = std::thread::Builder::new().name("restore".to_owned());
-                (index, thread.spawn_scoped(scope, move || read(index)))
-            };
-            // `collect` starts all other threads now. The iterator alone is lazy, and would start
-            // each thread only when it is about to be joined.
-            let others: Vec<_> = (1..count).map(start).collect();
-            let others = others.into_iter().map(|(index, thread)| match thread {
-                Ok(thread) => {
+            let builder = std::thread::Builder::new().name("restore".to_owned());
+            let thread = (own > 0).then(|| builder.spawn_scoped(scope, read_earlier));
+            let earlier = || match thread {
+                Some(Ok(thread)) => {
                     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
                 }
-                // The thread could not be started, so the calling thread reads its part.
-                Err(_) => read(index),
-            });
-            std::iter::once(read(0)).chain(others).collect()
+                // There is no earlier part, or its thread could not be started.
+                None | Some(Err(_)) => read_earlier(),
+            };
+            apply::read_key_part(limits, parts, scan, earlier)
         })
     }
 }
@@ -173,7 +174,6 @@ mod tests {
 
     use apply::Source as _;
     use backend::{BoltEngine, Engine as _};
-    use mvcc::Restorer;
     use prost::Message as _;
     use types::Op;
 
@@ -213,16 +213,14 @@ mod tests {
         }));
         engine.commit(&overlay.begin_flush().to_batch()).unwrap();
         let view = engine.view();
-        let restored = |threads| {
-            let runs = ViewSource { view: view.as_ref(), threads }.key_runs(usize::MAX).unwrap();
-            let count = runs.len();
-            let mut restorer = Restorer::new(None, None);
-            runs.into_iter().for_each(|run| restorer.add(run).unwrap());
-            (count, restorer.finish().unwrap())
+        let restored = |threads, sort_bytes| {
+            let source = ViewSource { view: view.as_ref(), threads };
+            let keys = source.read_keys(Limits { sort_bytes, ..Limits::NONE }).unwrap();
+            keys.finish(None, None).unwrap()
         };
-        let (one, expected) = restored(1);
-        let (several, found) = restored(4);
-        assert_eq!((one, several), (1, 4));
-        assert!(expected == found);
+        let expected = restored(1, usize::MAX);
+        for (threads, sort_bytes) in [(4, usize::MAX), (4, 200_000), (1, 200_000)] {
+            assert!(expected == restored(threads, sort_bytes), "{threads} with {sort_bytes}");
+        }
     }
 }

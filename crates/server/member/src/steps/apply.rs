@@ -59,6 +59,8 @@ pub struct Apply {
     /// The watch events that are not yet published, in the order of their revisions. They stay here
     /// for long only while a large delete with an earlier revision is unfinished.
     events: Vec<(Revision, Vec<Event>)>,
+    /// The unpublished revisions of large deletes whose events were too many to keep.
+    dropped_events: Vec<Revision>,
     snapshots: SnapshotTrigger,
     /// Counts the installed snapshots. Each compaction job carries the count from when it was
     /// created, so that a job for a database that a snapshot has since replaced can be skipped.
@@ -91,6 +93,7 @@ impl Step for Apply {
             (ToApply::Resize(memory, value_bytes), _) => {
                 self.shared.tuning.memory = *memory;
                 self.settings.store.memory_bytes = value_bytes;
+                self.settings.store.sort_bytes = memory.sort_bytes();
                 self.shared.state.write().machine.set_store_limits(self.settings.store);
             }
             (ToApply::SnapshotSaved(index, bytes), _) => {
@@ -182,6 +185,7 @@ impl Apply {
             waiting: None,
             large_deletes: None,
             events: Vec::new(),
+            dropped_events: Vec::new(),
             snapshots: SnapshotTrigger::new(
                 shared.options.snapshot_count,
                 shared.tuning.memory.raft.log_bytes,

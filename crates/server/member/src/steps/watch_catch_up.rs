@@ -57,10 +57,10 @@ impl CatchUp {
         // Watchers that are only a little behind are served without reading the database.
         // `catch_up_recent` sends them events from memory. It returns false if no watcher waits, or
         // if the next watcher needs older events.
-        let bytes_max = hub.chunk_bytes(&|| host.free_memory());
+        let limits = hub.chunk_limits(host.free_memory());
         if watchers.catch_up_recent(
             compacted,
-            bytes_max,
+            limits.bytes,
             &mut hub.sink(queues, &|| host.free_memory()),
         ) {
             return Ok(Next::Yield);
@@ -69,7 +69,7 @@ impl CatchUp {
         // The database may be slow, so the table is unlocked before the read.
         let Some(backlog) = watchers.plan_backlog() else { return Ok(Next::Idle) };
         drop(table);
-        self.stage = Some(Stage::AddPrevious(history::read_chunk(state, backlog, bytes_max)?));
+        self.stage = Some(Stage::AddPrevious(history::read_chunk(state, backlog, limits)?));
         Ok(Next::Again)
     }
 

@@ -520,6 +520,12 @@ impl Sink for Queues<'_> {
         }
     }
 
+    fn too_large(&mut self, watcher: WatcherKey, revision: Revision, bytes: usize) {
+        if let Some(queue) = self.queues.get(&watcher.stream) {
+            queue.push(WatchItem::TooLarge { id: watcher.id, revision, bytes });
+        }
+    }
+
     fn progress(&mut self, watcher: WatcherKey, revision: Revision) {
         if let Some(queue) = self.queues.get(&watcher.stream) {
             queue.push(WatchItem::Progress { id: Some(watcher.id), revision });

@@ -8,6 +8,8 @@ mod freed_memory;
 mod idle_clients;
 #[cfg(feature = "real")]
 mod large_store;
+#[cfg(feature = "real")]
+mod many_keys;
 #[cfg(feature = "slow")]
 mod many_streams;
 #[cfg(feature = "real")]

@@ -43,6 +43,10 @@ impl Sink for Taken {
         panic!("{watcher:?} lost its history");
     }
 
+    fn too_large(&mut self, watcher: WatcherKey, _: Revision, _: usize) {
+        panic!("{watcher:?} needs too much memory");
+    }
+
     fn progress(&mut self, _: WatcherKey, _: Revision) {}
 }
 

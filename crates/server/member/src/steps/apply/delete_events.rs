@@ -1,4 +1,5 @@
-//! Puts the events of a large delete in order, and drops those that nobody watches.
+//! Puts the events of a large delete in order, and drops those that nobody watches. If too many
+//! remain, it drops all of them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +18,10 @@ pub(super) struct DeleteEvents {
     /// The keys whose events are kept; `None` for all.
     watched: Option<Arc<RangeSet>>,
     /// The events of watched keys at the positions before `next`, in order.
-    kept: Vec<Event>,
+    /// `None` once they have exceeded their memory; watchers then read them from history.
+    kept: Option<Vec<Event>>,
+    /// The memory that further events may take.
+    bytes_left: usize,
     next: usize,
     /// The number of all events in the revision.
     total: usize,
@@ -34,10 +38,17 @@ impl DeleteEvents {
         immediate: Vec<Event>,
         deferred: usize,
         watched: Option<Arc<RangeSet>>,
+        bytes_max: usize,
     ) -> Self {
-        let total = immediate.len() + deferred;
-        let immediate = immediate.into_iter();
-        Self { watched, kept: Vec::new(), next: 0, total, early: BTreeMap::new(), immediate }
+        Self {
+            watched,
+            kept: Some(Vec::new()),
+            bytes_left: bytes_max,
+            next: 0,
+            total: immediate.len() + deferred,
+            early: BTreeMap::new(),
+            immediate: immediate.into_iter(),
+        }
     }
 
     /// Adds the events of a step that ran in order: no later step has an earlier position.
@@ -51,8 +62,9 @@ impl DeleteEvents {
         self.early.extend((position..).zip(events));
     }
 
-    /// Returns the events of the watched keys, in order. Call it after the delete's last step.
-    pub(super) fn finish(mut self) -> Vec<Event> {
+    /// Returns the events of the watched keys, in order, or `None` if they did not fit into their
+    /// memory. Call it after the delete's last step.
+    pub(super) fn finish(mut self) -> Option<Vec<Event>> {
         self.fill_until(self.total);
         self.kept
     }
@@ -66,13 +78,18 @@ impl DeleteEvents {
     }
 
     fn push(&mut self, event: Event) {
-        if self.watched.as_ref().is_none_or(|keys| keys.contains(&event.key)) {
-            // Reallocating a long list would stall writes, so the first kept event reserves room
-            // for all remaining events. Capacity that is never written takes no physical memory.
-            self.kept.reserve_exact(self.total - self.next);
-            self.kept.push(event);
-        }
         self.next += 1;
+        if self.watched.as_ref().is_some_and(|keys| !keys.contains(&event.key)) {
+            return;
+        }
+
+        let bytes_left = self.bytes_left.checked_sub(event.memory_bytes());
+        if let (Some(kept), Some(bytes_left)) = (&mut self.kept, bytes_left) {
+            kept.push(event);
+            self.bytes_left = bytes_left;
+        } else {
+            self.kept = None;
+        }
     }
 }
 
@@ -96,13 +113,16 @@ mod tests {
     #[test]
     fn watched_events_come_out_in_sub_revision_order() {
         let from_d = Arc::new(RangeSet::from_iter([KeyRange::From("d".into())]));
-        for (watched, expected) in [(None, "abcdefgh"), (Some(from_d), "defgh")] {
-            let mut all = DeleteEvents::new(events("aeh"), 5, watched);
+        for (watched, room, expected) in
+            [(None, 8, Some("abcdefgh")), (Some(from_d), 5, Some("defgh")), (None, 7, None)]
+        {
+            let bytes_max = room * events("a")[0].memory_bytes();
+            let mut all = DeleteEvents::new(events("aeh"), 5, watched, bytes_max);
             all.add_early(6, events("g"));
             all.add_next(1, events("bc"));
             all.add_early(3, events("d"));
             all.add_next(5, events("f"));
-            assert_eq!(all.finish(), events(expected));
+            assert_eq!(all.finish(), expected.map(events));
         }
     }
 }

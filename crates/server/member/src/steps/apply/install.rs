@@ -18,7 +18,7 @@ use crate::host::{Host, Observed};
 use crate::message::{Message, ToCompact, ToFlush, ToPeers, ToSnapshots};
 use crate::receipt::Receipt;
 use crate::shared::history::ViewSource;
-use crate::shared::state::Published;
+use crate::shared::state::{Published, WriteGuard};
 use crate::steps::FatalError;
 
 impl Apply {
@@ -51,6 +51,13 @@ impl Apply {
         let base =
             SnapshotBase::of(&snapshot).map_err(FatalError::during("v2 tree of snapshot"))?;
         let index = base.index;
+
+        // The old and the new keys may not fit into memory together. So the old keys go first, and
+        // readers wait for the new ones, as in Go's etcd. An error from here on stops the member.
+        let state = Arc::clone(&self.shared.state);
+        let mut published = state.write();
+        published.machine.discard_keys();
+
         let source = ViewSource { view: view.as_ref(), threads: self.shared.options.start_threads };
         let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
         host.observe(Observed::Installed(&machine, &restored.notes));
@@ -69,7 +76,7 @@ impl Apply {
         let origin = boot::read_origin(view.as_ref(), self.settings.cluster_id);
         self.shared.state.set_origin(origin.map_err(FatalError::during("read database"))?);
 
-        self.replace_state(Published::new(machine, restored.ops, receipt), view)?;
+        self.replace_state(published, Published::new(machine, restored.ops, receipt), view)?;
         host.send(Message::Publish);
 
         // The received snapshot supersedes this member's own raft snapshots. The entries until the
@@ -109,6 +116,7 @@ impl Apply {
 
     fn replace_state(
         &mut self,
+        mut published: WriteGuard<'_>,
         new: Published,
         view: Arc<dyn View>,
     ) -> Result<(), apply::FatalError> {
@@ -117,19 +125,17 @@ impl Apply {
 
         // The database view, and everything that is derived from the state, change while the state
         // is locked. A reader that holds the lock thus never sees a mix of old and new.
-        let old = {
-            let mut published = state.write();
-            state.set_view(Arc::clone(&view));
-            state.copy_flags(shared.local, &new.machine);
-            shared.summary.update(&new.machine);
-            shared.leasing.restored(&new.machine.leases());
-            shared.logins.reset(&new.machine);
-            shared.quota.snapshot_installed(&new.machine);
-            if let Some(changed_keys) = shared.changed_keys.get() {
-                changed_keys.everything_changed();
-            }
-            std::mem::replace(&mut *published, new)
-        };
+        state.set_view(Arc::clone(&view));
+        state.copy_flags(shared.local, &new.machine);
+        shared.summary.update(&new.machine);
+        shared.leasing.restored(&new.machine.leases());
+        shared.logins.reset(&new.machine);
+        shared.quota.snapshot_installed(&new.machine);
+        if let Some(changed_keys) = shared.changed_keys.get() {
+            changed_keys.everything_changed();
+        }
+        let old = std::mem::replace(&mut *published, new);
+        drop(published);
 
         // This member never applied the entries that the snapshot replaces, so its watchers got no
         // events for them. The v2 and v3 watchers are told that the state has jumped ahead.

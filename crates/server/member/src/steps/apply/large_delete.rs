@@ -11,7 +11,7 @@ use apply::{Applied, Continued};
 use bytes::Bytes;
 use mvcc::Event;
 use proto::raftpb::Entry;
-use types::Revision;
+use types::{RevKey, Revision};
 
 use super::Apply;
 use super::delete_events::DeleteEvents;
@@ -58,7 +58,8 @@ impl Apply {
             blocks_jobs: false,
         });
         let watched = self.shared.watch.narrow(revision, keys);
-        deletes.events.insert(revision, DeleteEvents::new(events, keys, watched));
+        let bytes_max = self.shared.tuning.memory.watch_publish_bytes;
+        deletes.events.insert(revision, DeleteEvents::new(events, keys, watched, bytes_max));
     }
 
     /// Writes the next tombstones of the oldest delete, if there is one and its pause is over.
@@ -104,11 +105,12 @@ impl Apply {
         let shared = &self.shared;
         let deletes = self.large_deletes.as_mut()?;
 
-        let (is_unfinished, Continued { applied, position }) = {
+        let (is_unfinished, applied, position) = {
             let Published { machine, overlay, .. } = &mut *shared.state.write();
-            let step = machine.delete_step(key)?;
-            overlay.add_tombstones(&step.applied.ops);
-            (machine.store().is_unfinished(step.applied.revision), step)
+            let Continued { applied, position, keys } = machine.delete_step(key)?;
+            let sub = i64::try_from(position).unwrap_or(i64::MAX);
+            overlay.add_tombstones(RevKey::new(applied.revision, sub), keys);
+            (machine.store().is_unfinished(applied.revision), applied, position)
         };
 
         // With a `key`, the step ran out of order, because a put needs that key's tombstone first.
@@ -135,8 +137,12 @@ impl Apply {
 
         // Watchers get revisions in order, so the events of later revisions were held back in
         // `self.events`. The delete's events are inserted before them.
-        let position = self.events.partition_point(|(other, _)| *other < revision);
-        self.events.insert(position, (revision, all.finish()));
+        if let Some(events) = all.finish() {
+            let position = self.events.partition_point(|(other, _)| *other < revision);
+            self.events.insert(position, (revision, events));
+        } else {
+            self.dropped_events.push(revision);
+        }
         self.publish_events(host);
         // Wake `Publish` even if there are no watch streams. `begin_delete` may have made the table
         // of watchers remember which keys were watched when the delete began, and the table frees

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use apply::{Applied, Local, Reply, Response};
 use consensus::Input;
-use types::{LogIndex, Term, limits};
+use types::{LogIndex, Revision, Term, limits};
 
 use super::commits::concerns_cluster;
 use super::{Apply, LargeDeletes};
@@ -121,6 +121,11 @@ impl Apply {
     /// unfinished large delete on are held back, because watchers must get revisions in order.
     pub(super) fn publish_events(&mut self, host: &dyn Host) {
         let unfinished = self.large_deletes.as_ref().and_then(LargeDeletes::oldest);
+        let is_due = |revision: &mut Revision| unfinished.is_none_or(|oldest| *revision < oldest);
+        for revision in self.dropped_events.extract_if(.., is_due) {
+            self.shared.watch.skip_to(revision);
+        }
+
         let ready = match unfinished {
             Some(unfinished) => self.events.partition_point(|(revision, _)| *revision < unfinished),
             None => self.events.len(),

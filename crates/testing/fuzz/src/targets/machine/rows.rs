@@ -40,10 +40,6 @@ impl Source for Rows {
         }
         Ok(())
     }
-
-    fn key_runs(&self, bytes_max: usize) -> Result<Vec<mvcc::Run>, FatalError> {
-        Ok(vec![apply::read_run(self, bytes_max)?])
-    }
 }
 
 impl History for Rows {

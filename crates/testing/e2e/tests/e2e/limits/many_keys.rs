@@ -1,0 +1,125 @@
+//! Tests the peaks of a member whose keys take most of its memory.
+
+use std::time::Duration;
+
+use e2e::v3::typed::{self, with_prefix};
+use e2e::{Client, Cluster, Etcd, Program, eventually};
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchResponse};
+
+use super::memory::{peak_kib, with_memory};
+
+const MEMORY_KIB: u64 = 128 * 1024;
+const KEYS: usize = 190_000;
+const KEY_BYTES: usize = 200;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Writes each key once. The order is scattered, so neighbouring keys are not neighbours in memory.
+fn fill(member: &Etcd, keys: usize) -> Client {
+    let client = member.connect().with_timeout(TIMEOUT);
+    let put = |number: usize| PutRequest {
+        key: format!("k{:0KEY_BYTES$}", number * 7919 % keys).into(),
+        value: vec![b'v'; 20].into(),
+        ..PutRequest::default()
+    };
+    for first in (0..keys).step_by(125) {
+        client.put_all((first..first + 125).map(put).collect()).expect("puts");
+    }
+    client
+}
+
+fn delete_all(client: &Client) -> i64 {
+    let RangeRequest { key, range_end, .. } = with_prefix("k");
+    let deleted = client.delete(&DeleteRangeRequest { key, range_end, prev_kv: false });
+    typed::revision(&deleted.expect("a delete").header)
+}
+
+/// A hash needs all rows, so it waits for the last step of a delete.
+fn hash(member: &Etcd) -> serde_json::Value {
+    member.connect().with_timeout(TIMEOUT).ok("maintenance/hashkv", "{}")["hash"].clone()
+}
+
+#[track_caller]
+fn assert_within_memory(member: &Etcd) {
+    // The rest is for the binary, and for the kernel's buffers.
+    assert!(peak_kib(member) < MEMORY_KIB * 7 / 8, "{} KiB", peak_kib(member));
+}
+
+#[test]
+fn all_keys_are_deleted_restarted_and_compacted_within_the_memory() {
+    with_memory(MEMORY_KIB, || {
+        let mut cluster = Cluster::start("delete-many", Program::Ours, 1);
+        let client = fill(cluster.member(0), KEYS);
+        let next = client.revision() + 1;
+        let RangeRequest { key, range_end, .. } = with_prefix("k");
+        let mut all = client.watch(key, range_end, next);
+        let mut ten = client.watch(format!("k{:0KEY_BYTES$}", 0), format!("k{:0KEY_BYTES$}", 10), next);
+
+        let deleted_at = delete_all(&client);
+        let ended: WatchResponse = all.next_within(TIMEOUT);
+        assert_eq!((ended.canceled, ended.compact_revision), (true, deleted_at + 1));
+        assert_eq!(ten.next_within::<WatchResponse>(TIMEOUT).events.len(), 10);
+        let before = hash(cluster.member(0));
+        assert_within_memory(cluster.member(0));
+
+        cluster.member_mut(0).kill_and_restart();
+        assert_eq!(hash(cluster.member(0)), before);
+        let client = cluster.connect(0).with_timeout(TIMEOUT);
+        client.compact(deleted_at).expect("a compaction");
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
+fn a_watcher_gets_a_large_delete_that_fits_into_the_free_memory() {
+    const FEWER_KEYS: usize = 40_000;
+    with_memory(MEMORY_KIB, || {
+        let cluster = Cluster::start("delete-watched", Program::Ours, 1);
+        let client = fill(cluster.member(0), FEWER_KEYS);
+        let RangeRequest { key, range_end, .. } = with_prefix("k");
+        let mut stream = client.watch(key, range_end, client.revision() + 1);
+
+        delete_all(&client);
+        assert_eq!(stream.next_within::<WatchResponse>(TIMEOUT).events.len(), FEWER_KEYS);
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
+fn keys_with_many_revisions_are_loaded_within_the_memory() {
+    with_memory(MEMORY_KIB, || {
+        let mut cluster = Cluster::start("many-revisions", Program::Ours, 1);
+        (0..6).for_each(|_| drop(fill(cluster.member(0), 70_000)));
+        let before = hash(cluster.member(0));
+
+        cluster.member_mut(0).terminate();
+        cluster.member_mut(0).restart();
+        assert_eq!(hash(cluster.member(0)), before);
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
+fn a_follower_installs_a_snapshot_within_the_memory() {
+    with_memory(MEMORY_KIB, || {
+        let flags = [("snapshot-count", "100"), ("snapshot-catchup-entries", "10")];
+        let mut cluster = Cluster::with_options("install-many", &[Program::Ours; 3], &flags);
+        let leader = cluster.wait_leader(TIMEOUT);
+        let away = (leader + 1) % 3;
+        let client = fill(cluster.member(leader), KEYS);
+        cluster.wait_applied();
+
+        cluster.member_mut(away).terminate();
+        let snapshots = || cluster.member(leader).log().matches("saved snapshot").count();
+        let before = snapshots();
+        eventually("the leader drops its log", TIMEOUT, || {
+            (0..100).for_each(|_| _ = client.put("other", "v"));
+            (snapshots() >= before + 3).then_some(())
+        });
+
+        cluster.member_mut(away).restart();
+        cluster.member(away).wait_log("installing snapshot", TIMEOUT);
+        cluster.wait_applied();
+        assert_eq!(hash(cluster.member(away)), hash(cluster.member(leader)));
+        assert_within_memory(cluster.member(away));
+    });
+}
