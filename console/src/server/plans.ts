@@ -68,7 +68,7 @@ export async function collect(
   const count = limiter();
   items.forEach(count);
   for (const { key } of targets.filter((target) => target.isFolder)) {
-    for (let from: Bytes | null = NO_BYTES; from !== null; ) {
+    for (let from: Bytes | null = NO_BYTES; from !== null;) {
       signal.throwIfAborted();
       const page = await find(store.name, key, from, { with_values: true, limit: 1000 });
       page.entries.forEach(count);

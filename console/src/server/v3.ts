@@ -95,7 +95,7 @@ export async function* listSpan(
   revision: number,
   signal: AbortSignal,
 ): AsyncGenerator<Stored, undefined> {
-  for (let from = span.from; ; ) {
+  for (let from = span.from; ;) {
     signal.throwIfAborted();
     const range = { ...rangeOf({ ...span, from }), revision, keys_only: true, limit: LISTED_KEYS };
     const { kvs = [], more } = await call<{ kvs?: PairJson[]; more?: boolean }>("kv/range", range);
