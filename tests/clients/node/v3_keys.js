@@ -3,6 +3,7 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+// This is the version that etcd3 uses itself, which is not the newest.
 const { ConstantBackoff } = require("cockatiel");
 const etcd3 = require("etcd3");
 

@@ -14,6 +14,7 @@ import traceback
 from collections.abc import Callable
 from typing import NoReturn, TypeVar
 
+# Patroni's programs run on Debian's Python 3.11, which has no syntax for type parameters.
 Found = TypeVar("Found")
 Error = TypeVar("Error", bound=BaseException)
 
