@@ -1,7 +1,7 @@
 // Release 3.4.13 of the client, which has no version of its own as a module.
 module old
 
-go 1.21
+go 1.27.0
 
 require go.etcd.io/etcd v0.5.0-alpha.5.0.20200824191128-ae9734ed278b
 

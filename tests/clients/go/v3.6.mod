@@ -1,5 +1,5 @@
 // Release 3.6 of the server, for `go build -modfile`. Other modules have the same versions as in
-// go.mod, so that they are compiled once.
+// v3.7.mod, so that they are compiled once.
 module clients
 
 go 1.26.0

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"path"
 
 	"go.etcd.io/etcd/client/v3/kubernetes"
 	corev1 "k8s.io/api/core/v1"
@@ -38,6 +39,7 @@ func open(ctx context.Context, prefix string, endpoints ...string) store {
 		client, nil, codec,
 		func() runtime.Object { return &corev1.ConfigMap{} },
 		func() runtime.Object { return &corev1.ConfigMapList{} },
+		func(key string) (name, namespace string, err error) { return path.Base(key), "", nil },
 		prefix, resource, corev1.Resource("configmaps"), identity.NewEncryptCheckTransformer(),
 		etcd3.LeaseManagerConfig{ReuseDurationSeconds: 600, MaxObjectCount: objectsPerLease},
 		etcd3.NewDefaultDecoder(codec, versioner), versioner,

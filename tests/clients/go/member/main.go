@@ -1,5 +1,5 @@
 // Command member runs Go's etcd 3.6 or 3.7 for the tests of mixed clusters, because no package of
-// the machine has these servers. It is built twice: from go.mod, and from v3.6.mod.
+// the machine has these servers. It is built twice: from v3.7.mod, and from v3.6.mod.
 //
 //	member [FLAGS]               serve, with etcd's flags and variables
 //	member --version             print the version of the library, in etcd's form
