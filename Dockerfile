@@ -1,6 +1,6 @@
 FROM rust:1-bookworm AS build
 # Embeds the list of crates, which vulnerability scanners read.
-RUN cargo install --locked cargo-auditable@0.7.7
+RUN cargo install --locked cargo-auditable@0.7.8
 WORKDIR /source
 COPY . .
 RUN cargo auditable build --locked --profile dist --package etcd --package etcdctl --package etcdutl \
