@@ -23,6 +23,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, bail};
+// Needed only for its features.
+use netfeatures as _;
 
 const USAGE: &str = "usage: cargo xtask <command>
 

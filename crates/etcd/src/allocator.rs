@@ -45,13 +45,8 @@ fn run() {
     }
 }
 
-#[expect(unsafe_code, reason = "the crate `mimalloc` does not wrap this function")]
 fn return_freed_memory() {
-    // SAFETY: this is the signature in `mimalloc.h`, and any thread may call it at any time.
-    unsafe extern "C" {
-        safe fn mi_collect(force: bool);
-    }
     // It does nothing in a thread that has never allocated.
     drop(std::hint::black_box(Box::new(0_u8)));
-    mi_collect(true);
+    mimalloc::collect(true);
 }

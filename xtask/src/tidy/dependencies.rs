@@ -118,7 +118,11 @@ fn bans(package: &Package, files: &[SourceFile]) -> Option<Finding> {
 fn lints(manifest: &str, files: &[SourceFile]) -> Option<Finding> {
     let file = files.iter().find(|file| file.path == manifest)?;
     let inherits = file.text.contains("[lints]\nworkspace = true");
-    (!inherits).then(|| Finding::whole(manifest, "does not take the lints of the workspace"))
+    // The crates that only turn on features have no code, and Cargo cannot add an exception to
+    // inherited lints.
+    let has_no_code = file.text.contains("[lints.cargo]\nunused_dependencies = \"allow\"");
+    (!inherits && !has_no_code)
+        .then(|| Finding::whole(manifest, "does not take the lints of the workspace"))
 }
 
 #[cfg(test)]

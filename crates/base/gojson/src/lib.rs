@@ -256,7 +256,7 @@ mod tests {
     fn a_byte_that_needs_escaping_is_found_at_every_offset() {
         for byte in 0..=0x7f {
             for place in 0..24 {
-                for neighbour in [b' ', b'!', b'~', b'\x7f'] {
+                for neighbour in *b" !~\x7f" {
                     let mut text = [neighbour; 24];
                     text[place] = byte;
                     let expected = may_need_escape(byte).then_some(place);

@@ -162,7 +162,7 @@ fn a_timed_out_listing_counts_all_keys_and_can_resume_summing_sizes() {
 
 #[test]
 fn large_keys_end_a_page_early() {
-    let (store, _) = v3_store(&[b'a', b'b', b'c'].map(|letter| vec![letter; 600_000]));
+    let (store, _) = v3_store(&b"abc".map(|letter| vec![letter; 600_000]));
     let view = View { source: &store, readable: &[Span::below(b"")] };
     let size = PageSize { entries: 100, with_values: false };
     assert_eq!(view.children(b"", b'/', b"", size, &|| true).entries.len(), 2);

@@ -28,7 +28,8 @@ pub struct Limits {
 
 impl Limits {
     /// All values stay in memory, and each delete is complete at once.
-    pub const NONE: Self = Self { memory_bytes: usize::MAX, sort_bytes: usize::MAX, keys_at_once: usize::MAX };
+    pub const NONE: Self =
+        Self { memory_bytes: usize::MAX, sort_bytes: usize::MAX, keys_at_once: usize::MAX };
 
     /// Three quarters of [`Limits::memory_bytes`]. Large values, and all values loaded at startup,
     /// stay in memory only up to this limit. The last quarter is reserved for newly written small

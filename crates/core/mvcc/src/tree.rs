@@ -402,7 +402,7 @@ fn separator(left: &[u8], right: &[u8]) -> Box<[u8]> {
 /// The length of the prefix that two keys share.
 pub(crate) fn common_len(left: &[u8], right: &[u8]) -> usize {
     // Comparing eight bytes at a time is faster for long prefixes.
-    let words = left.chunks_exact(8).zip(right.chunks_exact(8));
+    let words = left.as_chunks::<8>().0.iter().zip(right.as_chunks::<8>().0);
     let whole = 8 * words.take_while(|(a, b)| a == b).count();
     whole + left[whole..].iter().zip(&right[whole..]).take_while(|(a, b)| a == b).count()
 }

@@ -357,7 +357,7 @@ impl EventLog {
         let (numbers, rest) = rest.split_at_checked(STATE_NUMBERS_BYTES)?;
         let (front, counters) = rest.split_first_chunk::<2>()?;
 
-        let mut numbers = numbers.chunks_exact(8).map(read_number);
+        let mut numbers = read_numbers(numbers);
         let index = numbers.next()?;
         let first = numbers.next()?;
         let total = numbers.next()?;
@@ -374,7 +374,7 @@ impl EventLog {
             marks: VecDeque::new(),
         };
 
-        let stats = Stats::from_values(counters.chunks_exact(8).map(read_number));
+        let stats = Stats::from_values(read_numbers(counters));
         Some((log, SavedHistory { front: u16::from_be_bytes(*front).into(), stats }))
     }
 
@@ -397,8 +397,8 @@ impl EventLog {
     }
 }
 
-fn read_number(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+fn read_numbers(bytes: &[u8]) -> impl Iterator<Item = u64> {
+    bytes.as_chunks().0.iter().copied().map(u64::from_be_bytes)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::Kind::{A, Aaaa, Any, Cname, Mx, Ns, Other, Ptr, Soa, Srv, Txt};
 use crate::select::VISITS_MAX;

@@ -11,8 +11,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use http::StatusCode;
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 #[cfg(feature = "tls")]
 use tls::ClientSettings;
@@ -153,7 +151,7 @@ impl Client {
         if endpoints.is_empty() {
             return Err(Error::NoEndpoints);
         }
-        endpoints.shuffle(&mut SmallRng::from_os_rng());
+        endpoints.shuffle(&mut rand::rng());
         *self.chosen.lock().unwrap_or_else(PoisonError::into_inner) =
             Chosen { endpoints, first: 0 };
         Ok(())

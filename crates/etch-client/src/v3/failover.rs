@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::RngExt as _;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
@@ -84,7 +83,7 @@ impl Failover<'_> {
                 return Err(error);
             }
             self.outage.iter_mut().for_each(|outage| outage.record(client, &error));
-            let backoff = SmallRng::from_os_rng().random_range(BACKOFF_MS);
+            let backoff = rand::rng().random_range(BACKOFF_MS);
             sleep(Duration::from_millis(backoff)).await;
         }
     }

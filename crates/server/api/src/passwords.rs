@@ -16,8 +16,7 @@ use std::time::Duration;
 
 use bcrypt::Version;
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::RngExt;
 use sha1::{Digest, Sha1};
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
@@ -75,7 +74,7 @@ impl Passwords {
         let processor_count = (platform::cores() / 2).max(1);
         Self {
             cost: cost.clamp(4, 31),
-            salt: StdRng::from_os_rng().random(),
+            salt: rand::rng().random(),
             verified: Mutex::default(),
             checks: InUse::default(),
             turns: InUse::default(),
@@ -89,7 +88,7 @@ impl Passwords {
     /// # Errors
     /// Too many requests from the address `client` are waiting.
     pub async fn hash(&self, client: Option<IpAddr>, password: String) -> Result<String, Busy> {
-        let (cost, salt) = (self.cost, StdRng::from_os_rng().random());
+        let (cost, salt) = (self.cost, rand::rng().random());
         let hash =
             self.in_turn(client, move || bcrypt::hash_with_salt(password, cost, salt)).await?;
         Ok(hash.expect("the cost is in range").format_for_version(Version::TwoA))

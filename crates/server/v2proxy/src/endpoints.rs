@@ -9,8 +9,6 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use peers::PeerUrl;
-use rand::SeedableRng as _;
-use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 
 use crate::limits::{KEPT_CONNECTIONS_MAX, KEPT_IDLE_MAX};
@@ -54,7 +52,7 @@ impl Endpoints {
             let known = list.iter().find(|endpoint| endpoint.url == url).cloned();
             fresh.push(known.unwrap_or_else(|| Arc::new(Endpoint::new(url))));
         }
-        fresh.shuffle(&mut SmallRng::from_os_rng());
+        fresh.shuffle(&mut rand::rng());
         fresh.iter().for_each(|endpoint| endpoint.close_old());
         *list = fresh;
     }

@@ -16,8 +16,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{Either, Full};
 use httpserver::{DrainedBody, RequestBody};
-use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::Rng as _;
 use tokio::sync::Semaphore;
 
 use crate::bodies::{Bodies, BodyError};
@@ -56,7 +55,7 @@ pub(crate) struct Forwarder {
 
 /// Returns a random ID for this proxy.
 pub(crate) fn new_proxy_id() -> HeaderValue {
-    let digits = format!("{:016x}", SmallRng::from_os_rng().next_u64());
+    let digits = format!("{:016x}", rand::rng().next_u64());
     HeaderValue::try_from(digits).expect("hex digits are valid in a header")
 }
 

@@ -244,11 +244,9 @@ impl Store {
             return Err(corrupt(FLAGS_AT, "a freelist page", u64::from(header.flags)));
         }
 
-        // Neither fallback to 0 below is ever used: each chunk has exactly 8 bytes, and a page has
-        // room for more than one word after its header.
-        let mut words = bytes[HEADER_BYTES..]
-            .chunks_exact(8)
-            .map(|word| u64::from_le_bytes(word.try_into().unwrap_or([0; 8])));
+        // The fallback to 0 below is never used: a page has room for more than one word after its
+        // header.
+        let mut words = bytes[HEADER_BYTES..].as_chunks().0.iter().copied().map(u64::from_le_bytes);
         let count = match header.count {
             FREELIST_COUNT_ESCAPE => words.next().unwrap_or(0),
             count => u64::from(count),

@@ -10,7 +10,7 @@
 
 use std::ops::ControlFlow;
 
-use apply::{FatalError, Frozen, Machine, Settings, SnapshotBase, V2Position};
+use apply::{Frozen, Machine, Settings, SnapshotBase, V2Position};
 use bytes::Bytes;
 use membership::{ClusterVersion, Member, Membership};
 use mvcc::{HistoryError, NoHistory};

@@ -30,8 +30,7 @@ use membership::{Member, json, rows, v2_tree};
 use proto::entry::{EntryPayload, decode_payload};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::raftpb::{ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
-use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::Rng as _;
 use types::{Bucket, ClusterId, LogIndex, NodeId, Op, Term};
 use v2store::Store;
 use wal::snap::SnapStore;
@@ -508,7 +507,7 @@ impl NewCluster {
 }
 
 fn draw_id() -> NodeId {
-    NodeId(StdRng::from_os_rng().next_u64().max(1))
+    NodeId(rand::rng().next_u64().max(1))
 }
 
 #[cfg(test)]

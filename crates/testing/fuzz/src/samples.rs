@@ -2,7 +2,7 @@
 
 use prost_reflect::{Kind, MessageDescriptor};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::fields::{part, uint};
 

@@ -33,7 +33,6 @@ impl Case {
     }
 
     /// Prepares the data and makes one run, so that buffers have their final size.
-    #[must_use]
     pub fn prepare(&self) -> Run {
         let mut run = (self.set_up)();
         run();

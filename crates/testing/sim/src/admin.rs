@@ -19,7 +19,7 @@ use member::boot::BootstrapData;
 use membership::strict::{Connections, Rule};
 use membership::{Member as Descriptor, Membership, json};
 use proto::raftpb::{ConfChange, ConfChangeType};
-use rand::Rng;
+use rand::RngExt;
 use simdisk::SimDisk;
 use types::{ClusterId, NodeId};
 

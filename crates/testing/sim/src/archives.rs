@@ -9,8 +9,8 @@ use std::time::Duration;
 use archive::{History, Plan, Reader, RestorableRange, Sealer, Target};
 use member::{ArchiveOptions, ArchivePace};
 use membership::Membership;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 use types::{LogIndex, NodeId};
 
 use crate::schedule::Event;
@@ -45,13 +45,13 @@ pub(crate) struct Archives {
     is_swapped: bool,
     /// The position in [`KEYS`] of the key that starting members get.
     key: Option<usize>,
-    rng: StdRng,
+    rng: SmallRng,
 }
 
 impl Archives {
     /// Every second seed has an archive, unless its run is long.
     pub(crate) fn of(config: &Config) -> Option<Self> {
-        let mut rng = StdRng::seed_from_u64(config.seed ^ 0xa2c_417e);
+        let mut rng = SmallRng::seed_from_u64(config.seed ^ 0xa2c_417e);
         let (store, millis) = (Arc::new(SimStore::new(rng.random())), Duration::from_millis);
         let slowdown = if config.is_long { 6 } else { 1 };
         let interval = millis(rng.random_range(100..300) * slowdown);

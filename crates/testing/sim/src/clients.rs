@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use member::steps::FatalError;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use types::{EtcdError, NodeId, RequestId};
 

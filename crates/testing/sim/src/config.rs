@@ -11,7 +11,7 @@ use consensus::ByteLimits;
 use member::{MemoryBudget, Tuning};
 use planted::Bug;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::{known_bugs, policies};
 

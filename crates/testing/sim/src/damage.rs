@@ -6,7 +6,7 @@ use std::path::Path;
 use disk::OpenMode;
 use member::boot::BootError;
 use member::boot::repair::{Damaged, Peers};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use simdisk::SimDisk;

@@ -7,7 +7,7 @@
 //!             Otherwise reads from the page cache could differ from the disk.
 
 use consensus::Input;
-use rand::Rng;
+use rand::RngExt;
 use types::NodeId;
 
 use crate::Violation;

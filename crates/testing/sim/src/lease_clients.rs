@@ -3,7 +3,7 @@
 //!
 //! Source:     etcd's v3 API.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use types::NodeId;
 

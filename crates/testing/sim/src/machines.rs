@@ -13,7 +13,7 @@ use joining::{
 use member::boot::volume::{Volume, VolumeState};
 use member::message::Peer;
 use member::requests::hello;
-use rand::Rng;
+use rand::RngExt;
 use simdisk::SimDisk;
 use types::NodeId;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use duties::Retention;
 use member::Policies;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::{Config, Shape};
 

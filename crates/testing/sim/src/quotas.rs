@@ -4,7 +4,7 @@ use consensus::Input;
 use member::message::Message;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmMember, AlarmRequest, InternalRaftRequest};
-use rand::Rng;
+use rand::RngExt;
 use types::NodeId;
 
 use crate::process::{Process, Task};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use consensus::Input;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use types::{NodeId, Term};
 

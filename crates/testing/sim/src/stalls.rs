@@ -1,7 +1,7 @@
 //! Timing faults: stalled threads, disks, links and machines, and wall clocks that jump.
 
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use types::NodeId;
 

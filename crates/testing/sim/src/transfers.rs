@@ -14,7 +14,7 @@ use member::message::ToPeers;
 use member::steps::FatalError;
 use planted::Bug;
 use proto::raftpb::{Message, MessageType};
-use rand::Rng;
+use rand::RngExt;
 use types::{LogIndex, NodeId};
 use wal::snap::SnapStore;
 

@@ -5,7 +5,7 @@
 //! Never:      resumes a watcher; `watch_clients` do that.
 
 use member::WatchItem;
-use rand::Rng;
+use rand::RngExt;
 use types::EtcdError;
 
 use crate::Violation;

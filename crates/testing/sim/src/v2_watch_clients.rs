@@ -9,7 +9,7 @@
 use member::v2_watch::{V2Events, V2Next, V2Watch};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use v2store::Watch;
 
 use crate::Violation;

@@ -18,7 +18,7 @@ use member::{WatchItem, WatchStream};
 use mvcc::watch::WatchSpec;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use types::{KeyRange, NodeId, Revision};
 
 use crate::Violation;

@@ -17,7 +17,7 @@ use member::steps::{FatalError, Next};
 use membership::{Etch, Release};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use simdisk::SimDisk;
 use types::NodeId;
 

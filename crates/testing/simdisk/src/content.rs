@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use rand::Rng;
+use rand::RngExt;
 
 /// Number of bytes that the simulated disk writes atomically.
 const SECTOR_BYTES: usize = 512;
@@ -154,7 +154,7 @@ impl FileData {
 
     /// Simulates a crash: decides which changes that are not durable survive, and makes the result
     /// the content of the file.
-    pub(crate) fn crash(&mut self, rng: &mut impl Rng) {
+    pub(crate) fn crash(&mut self, rng: &mut impl RngExt) {
         for pending in std::mem::take(&mut self.pending) {
             match pending.change {
                 Change::Write { offset, data } => {
@@ -178,7 +178,7 @@ fn apply(content: &mut Content, change: &Change) {
     }
 }
 
-fn crash_write(durable: &mut Content, offset: u64, data: &[u8], rng: &mut impl Rng) {
+fn crash_write(durable: &mut Content, offset: u64, data: &[u8], rng: &mut impl RngExt) {
     let end = offset + data.len() as u64;
     match rng.random_range(0..3) {
         0 => durable.write(offset, data),

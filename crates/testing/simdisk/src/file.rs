@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use disk::{BlockFile, LockKind, OpenMode, WriteProfile};
 use parking_lot::{Mutex, MutexGuard};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::content::Change;
 use crate::tree::{Fate, Inode, State};

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use disk::{Disk, WriteProfile};
 use parking_lot::{Mutex, MutexGuard};
 use rand::SeedableRng;
-use rand::rngs::StdRng;
+use rand::rngs::SmallRng;
 
 use crate::fs::SimFs;
 use crate::tree::State;
@@ -162,7 +162,7 @@ impl SimDisk {
     /// Replaces the seed that decides what survives later crashes. This allows trying several
     /// outcomes from one state.
     pub fn reseed(&self, seed: u64) {
-        self.lock().rng = StdRng::seed_from_u64(seed);
+        self.lock().rng = SmallRng::seed_from_u64(seed);
     }
 
     /// Returns the content of every file, as programs see it.

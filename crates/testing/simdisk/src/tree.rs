@@ -11,8 +11,8 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use disk::LockKind;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
 use crate::FileSystem;
 use crate::content::FileData;
@@ -101,7 +101,7 @@ pub(crate) struct State {
     /// Number of simulated restarts. Files that were opened before the latest restart return
     /// errors.
     pub(crate) boot: u64,
-    pub(crate) rng: StdRng,
+    pub(crate) rng: SmallRng,
     pub(crate) boundaries: u64,
     pub(crate) crash_at: Option<u64>,
     pub(crate) writes_left: u64,
@@ -124,7 +124,7 @@ impl State {
             next_inode: ROOT + 1,
             next_handle: 0,
             boot: 0,
-            rng: StdRng::seed_from_u64(seed),
+            rng: SmallRng::seed_from_u64(seed),
             boundaries: 0,
             crash_at: None,
             writes_left: u64::MAX,

@@ -5,8 +5,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::RngExt as _;
 use supervisor::{Process, Scope, exit_code};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -59,7 +58,7 @@ pub(crate) async fn supervise(
         };
         match order {
             Some(Order::Reload) => {
-                let pause = SmallRng::from_os_rng().random_range(Duration::ZERO..=exec.splay);
+                let pause = rand::rng().random_range(Duration::ZERO..=exec.splay);
                 reload_at.get_or_insert(Instant::now() + pause);
             }
             Some(Order::Pass(signal)) => child.signal(signal),

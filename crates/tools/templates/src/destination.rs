@@ -16,8 +16,7 @@ use std::time::{Duration, Instant};
 use cli::io_text;
 use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::unistd::{AccessFlags, faccessat, getegid, geteuid};
-use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::RngExt as _;
 
 use crate::mark::Mark;
 
@@ -165,7 +164,7 @@ impl Destination {
     /// Writes the text to a new file, from which a check can read it.
     pub(crate) fn stage(&self) -> io::Result<Staged> {
         let name = self.target.file_name().unwrap_or_default().as_bytes();
-        let number = SmallRng::from_os_rng().random::<u32>().to_string();
+        let number = rand::rng().random::<u32>().to_string();
         let name = [b".", &name[..name.len().min(NAME_MAX_BYTES)], number.as_bytes()].concat();
         let path = self.workplace.join(OsStr::from_bytes(&name));
         let file = File::options().write(true).create_new(true).mode(PRIVATE_MODE).open(&path);

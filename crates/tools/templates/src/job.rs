@@ -232,7 +232,7 @@ impl Job {
             return Ok(Step::Done(Done::Unchanged));
         }
         if let Some(directory) =
-            dest.parent().filter(|it| resource.is_from_flag() && *it != "" && !it.exists())
+            dest.parent().filter(|it| resource.is_from_flag() && !it.is_empty() && !it.exists())
         {
             if output == Output::PrintDifference {
                 preview::print_difference(dest, None, &text).map_err(JobError::File)?;

@@ -213,7 +213,8 @@ impl Chunk {
         let keys = || events.iter().map(|(_, event)| &event.key);
         let ends = Vec::from_iter(keys().min().into_iter().chain(keys().max()));
         let has_kind = |kind: &EventKind| events.iter().any(|(_, event)| event.kind == *kind);
-        let kinds = Vec::from_iter([EventKind::Put, EventKind::Delete].into_iter().filter(has_kind));
+        let kinds =
+            Vec::from_iter([EventKind::Put, EventKind::Delete].into_iter().filter(has_kind));
         let needs_all = |watcher: &Lagging| {
             events.first().is_some_and(|(revision, _)| watcher.next == *revision)
                 && ends.iter().all(|key| watcher.spec.range.contains(key))

@@ -324,7 +324,11 @@ fn a_txn_that_fails_midway_rolls_back_its_writes() {
 #[test]
 fn an_error_while_reading_a_value_undoes_writes() {
     let mut fixture = Fixture::default();
-    fixture.store.set_limits(mvcc::Limits { memory_bytes: 0, keys_at_once: 1000, ..mvcc::Limits::NONE });
+    fixture.store.set_limits(mvcc::Limits {
+        memory_bytes: 0,
+        keys_at_once: 1000,
+        ..mvcc::Limits::NONE
+    });
     fixture.put("a", "on disk");
     fixture.rows.key.clear();
     let before = fixture.store.clone();

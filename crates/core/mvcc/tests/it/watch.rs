@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mvcc::kv::{KvView, Pair};
 use mvcc::watch::{
-    Chunk, ChunkLimits, Created, FetchedChunk, Refusal, Sink, Start, WatchSpec, WatcherKey, Watchers,
+    Chunk, ChunkLimits, Created, FetchedChunk, Refusal, Sink, Start, WatchSpec, WatcherKey,
+    Watchers,
 };
 use mvcc::{Event, EventKind, Limits};
 use proptest::prelude::*;

@@ -11,8 +11,7 @@ use etch_client::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, RangeRequest,
 };
 use etch_client::{Client, prefix_end};
-use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::RngExt as _;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -140,7 +139,7 @@ pub(super) async fn write(
 /// Makes a key from the prefix, a random number, and zeros to fill the size.
 fn key(load: &Load) -> Bytes {
     let mut key = load.prefix.clone();
-    key.extend_from_slice(&SmallRng::from_os_rng().random::<u64>().to_be_bytes());
+    key.extend_from_slice(&rand::rng().random::<u64>().to_be_bytes());
     key.resize(load.prefix.len() + load.key_bytes, 0);
     key.into()
 }

@@ -238,7 +238,7 @@ fn read_limited(file: &File) -> Result<Vec<u8>, Problem> {
     // Text has no pair of zeros, even in UTF-16.
     let mut bytes = Vec::new();
     let count = file.take(SAMPLE_BYTES).read_to_end(&mut bytes)? as u64;
-    let is_binary = bytes.chunks_exact(2).any(|pair| pair == [0, 0]);
+    let is_binary = bytes.as_chunks().0.contains(&[0, 0]);
 
     // A pipe has no size, and may be endless. After its end, a terminal would wait for more.
     if count == SAMPLE_BYTES && !is_binary {

@@ -197,8 +197,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Monitored<S> {
 fn stream_limit_in(greeting: &[u8]) -> Option<usize> {
     let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
     let end = (FRAME_HEADER_BYTES + number(greeting.get(..3)?)).min(GREETING_MAX_BYTES);
-    let mut settings = greeting.get(FRAME_HEADER_BYTES..end)?.chunks_exact(SETTING_BYTES);
-    let limit = settings.rfind(|setting| setting.starts_with(&STREAM_LIMIT_SETTING));
+    let (settings, _) = greeting.get(FRAME_HEADER_BYTES..end)?.as_chunks::<SETTING_BYTES>();
+    let limit = settings.iter().rfind(|setting| setting.starts_with(&STREAM_LIMIT_SETTING));
     Some(limit.map_or(usize::MAX, |setting| number(&setting[2..])))
 }
 

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use apply::Response as Applied;
 use bytes::Bytes;
 use proto::etcdserverpb as pb;
-use rand::SeedableRng as _;
 use rand::distr::{Alphabetic, SampleString as _};
-use rand::rngs::StdRng;
 use runtime::Release;
 use types::EtcdError;
 
@@ -96,5 +94,5 @@ async fn issue_simple(call: &mut Call, name: &str) -> Result<String> {
 }
 
 pub(super) fn random_secret() -> String {
-    Alphabetic.sample_string(&mut StdRng::from_os_rng(), SECRET_LETTERS)
+    Alphabetic.sample_string(&mut rand::rng(), SECRET_LETTERS)
 }

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use ::http::HeaderMap;
 use config::observability::SAMPLING_RATE_MAX;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// A longer `tracestate` is not passed on.
 const STATE_MAX_BYTES: usize = 512;

@@ -9,7 +9,7 @@ use bolt::{Bolt, Cursor, Options, SortedBatch, View, check};
 use bytes::Bytes;
 use disk::Disk;
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore};
+use rand::{Rng, RngExt};
 
 /// The expected contents of a database: for each bucket name, its keys and values.
 pub(crate) type Model = BTreeMap<Bytes, BTreeMap<Bytes, Bytes>>;

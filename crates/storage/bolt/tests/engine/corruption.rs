@@ -8,7 +8,7 @@ use bolt::{Bolt, BoltError, Options, Scrubber, SortedBatch, Unchecked, check};
 use bytes::Bytes;
 use disk::{Disk, OpenMode};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use simdisk::SimDisk;
 
 fn database(seed: u64, shape: Shape) -> Vec<u8> {

@@ -6,7 +6,7 @@ use crate::common::{Model, Shape, apply, assert_checked, assert_same, db_path, o
 use bolt::{Bolt, Defragmenter, Progress, SortedBatch, bulk};
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use simdisk::SimDisk;
 
 const PAGE_BYTES: u64 = 4096;

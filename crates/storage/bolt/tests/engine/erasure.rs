@@ -4,7 +4,7 @@ use bolt::{Bolt, Defragmenter, Progress, SortedBatch, View};
 use bytes::Bytes;
 use disk::OpenMode;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use simdisk::SimDisk;
 
 use crate::common::{Model, Shape, apply, assert_checked, assert_same, db_path, open};

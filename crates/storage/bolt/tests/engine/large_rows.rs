@@ -3,7 +3,7 @@
 use bolt::{Bolt, SortedBatch};
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use simdisk::SimDisk;
 
 use crate::common::*;

@@ -7,7 +7,7 @@ use crate::common::{
 use bolt::{Bolt, BoltError, Defragmenter, Options, Progress, SortedBatch};
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use simdisk::SimDisk;
 
 fn run(seed: u64, shape: Shape, commits: usize) {
@@ -111,7 +111,7 @@ fn maximum_length_keys_with_large_values_are_read_back() {
     let mut bolt = open(&disk, Shape { page_size: 4096, ..Shape::small() });
     let mut model = Model::new();
     let value = vec![5; 3 << 20];
-    for first in [b'a', b'b', b'c', b'd', b'e', b'f', b'g'] {
+    for first in *b"abcdefg" {
         let mut key = vec![b'k'; 32768];
         key[0] = first;
         let batch = put("key", &[(&key, &value)]);

@@ -23,7 +23,7 @@ use proto::etcdserverpb::{
 };
 use proto::mvccpb::{Event, KeyValue};
 use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use tokio::sync::{Mutex, watch};
 
 use super::certificates::Certificates;

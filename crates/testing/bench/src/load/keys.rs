@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use proto::etcdserverpb::RangeRequest;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::numbers::size;
 

@@ -28,7 +28,7 @@ use std::time::{Duration, Instant, SystemTime};
 use e2e::namespace;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use fault::{Fault, Target};
 use member::{Member, Storage};

@@ -84,7 +84,7 @@ fn read_rows(view: &View) -> Option<BTreeMap<Bytes, Bytes>> {
 
 fn with_checksums(input: &[u8]) -> Vec<u8> {
     let mut file = input.to_vec();
-    for meta in file.chunks_exact_mut(PAGE_BYTES).take(2) {
+    for meta in file.as_chunks_mut::<PAGE_BYTES>().0.iter_mut().take(2) {
         let fnv1a = meta[SUMMED].iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
         });

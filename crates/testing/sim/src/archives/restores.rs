@@ -10,7 +10,7 @@ use datadir::from_archive::{self, Compacted, Options};
 use disk::Disk;
 use member::shared::history::ViewSource;
 use membership::json::conf_state_from_json;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use simdisk::SimDisk;
 use types::{Bucket, LogIndex, Term, with_causes};

@@ -1,6 +1,6 @@
 //! Deletes volumes and retires members, on no more than a minority of the machines at a time.
 
-use rand::Rng;
+use rand::RngExt;
 use simdisk::SimDisk;
 use types::NodeId;
 

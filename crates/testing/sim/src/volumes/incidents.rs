@@ -2,7 +2,7 @@
 
 use disk::OpenMode;
 use joining::{Listed, Orders};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use simdisk::SimDisk;
 

@@ -12,7 +12,7 @@ use joining::{
 };
 use member::boot::volume::VolumeState;
 use member::boot::{self, Booted, BootstrapData, repair};
-use rand::Rng as _;
+use rand::RngExt as _;
 use simdisk::SimDisk;
 use types::{ClusterId, NodeId};
 

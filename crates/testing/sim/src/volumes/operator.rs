@@ -1,6 +1,6 @@
 //! A client that writes and reads, and an operator who knows only what the members report.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use types::{NodeId, RequestId};
 

@@ -2,7 +2,7 @@
 //! members return with their old data.
 
 use member::boot::{self, BootstrapData};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 use simdisk::SimDisk;
 

@@ -12,7 +12,7 @@ use member::steps::Next;
 use member::{Host as _, Shared};
 use membership::{Etch, Release};
 use proto::raftpb;
-use rand::Rng as _;
+use rand::RngExt as _;
 use types::{LogIndex, NodeId};
 
 use super::machine::{Phase, Running};

@@ -86,7 +86,7 @@ impl Gate {
             let fits = size + in_flight * IN_FLIGHT_FACTOR <= limit;
             fits.then_some(in_flight + bytes)
         };
-        self.in_flight_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.in_flight_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(Reservation { in_flight_bytes: Arc::clone(&self.in_flight_bytes), bytes })
     }
 

@@ -1,7 +1,7 @@
 //! Generates workloads of two to four seconds, whose clients mostly wait.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::workload::{Action, Api, Group, Task, Workload};
 

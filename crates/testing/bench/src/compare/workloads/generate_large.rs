@@ -4,7 +4,7 @@
 //!             limit. In between, it would depend on the server whether a response can fit.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::generate::pick;
 use super::workload::{Action, Events, Group, Moment, Task, Workload};

@@ -8,7 +8,7 @@ use e2e::v3::json::{credentials, expand, number, text};
 use e2e::{Client, Cluster, Program};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 const KEYS: [&str; 6] = ["a", "b", "c/1", "c/2", "d", "e"];

@@ -6,7 +6,7 @@ use e2e::etcd::peer_url;
 use e2e::slow_syncs::SlowSyncs;
 use e2e::{Client, Exit, TIMEOUT, eventually};
 use nix::sys::signal::Signal;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::json;
 use sim::recorded::Action;

@@ -12,7 +12,7 @@ use e2e::{SetAtEnd, TIMEOUT, eventually, until, v3};
 use parking_lot::Mutex;
 use proto::etcdserverpb::{CompactionRequest, CompactionResponse, HashKvRequest, HashKvResponse};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use sim::recorded::{Action, Call, Record, Reply};
 
 use super::leases::{self, Holder};

@@ -19,7 +19,7 @@ use nix::sys::signal::Signal;
 use proto::etcdserverpb as pb;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::network::{self, Direction, Partition};
 use super::{MEMBERS, first_seed, setting};

@@ -5,7 +5,7 @@ use e2e::v3::json::{number, text};
 use e2e::{Cluster, Program, Shell, http};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
 const PATHS: [&str; 5] = ["/d", "/d/e", "/d/e/k", "/d/k", "/d/key"];

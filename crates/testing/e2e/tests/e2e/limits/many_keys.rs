@@ -52,7 +52,8 @@ fn all_keys_are_deleted_restarted_and_compacted_within_the_memory() {
         let next = client.revision() + 1;
         let RangeRequest { key, range_end, .. } = with_prefix("k");
         let mut all = client.watch(key, range_end, next);
-        let mut ten = client.watch(format!("k{:0KEY_BYTES$}", 0), format!("k{:0KEY_BYTES$}", 10), next);
+        let mut ten =
+            client.watch(format!("k{:0KEY_BYTES$}", 0), format!("k{:0KEY_BYTES$}", 10), next);
 
         let deleted_at = delete_all(&client);
         let ended: WatchResponse = all.next_within(TIMEOUT);

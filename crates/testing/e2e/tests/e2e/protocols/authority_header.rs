@@ -230,7 +230,7 @@ fn the_v2_proxy_counts_refused_requests() {
 #[test]
 fn generated_authority_headers_are_validated_as_in_go() {
     use rand::seq::IndexedRandom as _;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     const COUNT: usize = 400;
     let parts = "a|localhost|127.0.0.1|::1|:2379|:|[|]|,|;|/|//|http://|unix:|#|?|@|%|%2F|%25|=|.|_\

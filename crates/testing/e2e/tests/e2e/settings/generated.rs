@@ -12,7 +12,7 @@ use e2e::{Client, Operator};
 use proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
 use proto::mvccpb::KeyValue;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 const ROUNDS: u64 = 15;
 const NAMES: u8 = 24;

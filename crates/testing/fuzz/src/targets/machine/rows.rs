@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use apply::{FatalError, Source};
+use apply::Source;
 use bytes::Bytes;
 use mvcc::{History, HistoryError};
 use types::{Bucket, Op, RevKey};

@@ -12,7 +12,7 @@ use std::fmt;
 use e2e::{Client, Etcd};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
 use super::reply::Reply;

@@ -5,7 +5,7 @@
 //! would lose its quorum. Most requests have no credentials, because servers check passwords
 //! slowly, by design.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::v2::{Operation, Request};
 use super::v2_requests::Requests;

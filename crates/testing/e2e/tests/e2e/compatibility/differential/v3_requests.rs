@@ -18,7 +18,7 @@ use proto::etcdserverpb::{
 };
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::reply::Reply;
 use super::run::Generator;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use proto::etcdserverpb::compare::TargetUnion;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest};
-use rand::Rng;
+use rand::RngExt;
 
 use super::v3_requests::Requests;
 

@@ -10,7 +10,7 @@ use config::EndpointUrl;
 use gonet::Address;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use network::{Network, Reply, with_network};

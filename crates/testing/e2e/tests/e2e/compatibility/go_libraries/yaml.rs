@@ -6,7 +6,7 @@ use std::process::Command;
 use e2e::TempDir;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
 const SEED: u64 = 9;

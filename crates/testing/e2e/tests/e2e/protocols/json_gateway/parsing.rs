@@ -13,7 +13,7 @@ use e2e::{Cluster, Program, http};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
 const REQUESTS: u64 = 1500;

@@ -18,7 +18,7 @@ use bolt::{Bolt, Defragmenter, Options, Progress, SortedBatch, View};
 use bytes::Bytes;
 use osdisk::OsDisk;
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 
 /// The buckets that a server creates when it starts.
 const BUCKETS: [&str; 10] = [
