@@ -1,7 +1,7 @@
 //! Writes JSON exactly as Go's `encoding/json` does, and parses it with the same error messages.
 //!
 //! Owns:       nothing; output is appended to a buffer of the caller.
-//! Uses:       `itoa`, `chrono`.
+//! Uses:       `itoa`, `chrono`, `unicode-properties`.
 //! Never:      uses reflection; indents its output. JSON for which no client sees the error
 //!             messages is parsed by `serde_json` instead.
 //! Invariants: equal calls write equal bytes; the output is valid UTF-8.

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory as _};
+
 /// Returns the text in double quotes. Characters that are not printable, and bytes that are not
 /// valid UTF-8, are escaped.
 #[must_use]
@@ -40,13 +42,12 @@ fn push_hex(out: &mut String, byte: u32) {
     out.extend([byte >> 4, byte].map(|digit| char::from(DIGITS[digit as usize & 15])));
 }
 
-/// Whether a character outside ASCII is printable according to the standard library. The standard
-/// library escapes combining marks at the start of a string, so the character is tested after a
-/// letter.
+/// Go's `strconv.IsPrint`, for a character outside ASCII.
 fn is_printable(c: char) -> bool {
-    let mut text = String::from("a");
-    text.push(c);
-    text.escape_debug().count() == 2
+    !matches!(
+        c.general_category_group(),
+        GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other
+    )
 }
 
 /// Parses the quoted string at the start of `text`: in double quotes with escapes, or in backquotes

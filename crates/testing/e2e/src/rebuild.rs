@@ -52,7 +52,8 @@ fn build(source_directory: &Path, test: &Path) -> Result<PathBuf, String> {
     Ok(layout.binary_directory.to_owned())
 }
 
-/// The build settings that show in a test's path, `TARGET_DIRECTORY/[TRIPLE/]PROFILE/deps/TEST`.
+/// The build settings that show in a test's path,
+/// `TARGET_DIRECTORY/[TRIPLE/]PROFILE/build/PACKAGE/HASH/out/TEST`.
 struct Layout<'a> {
     target_directory: &'a Path,
     triple: Option<&'a str>,
@@ -62,8 +63,8 @@ struct Layout<'a> {
 
 impl<'a> Layout<'a> {
     fn of(test: &'a Path) -> Option<Self> {
-        let deps = test.parent().filter(|directory| directory.ends_with("deps"))?;
-        let binary_directory = deps.parent()?;
+        let build = test.ancestors().nth(4).filter(|directory| directory.ends_with("build"))?;
+        let binary_directory = build.parent()?;
         let profile = match binary_directory.file_name()?.to_str()? {
             "debug" => "test",
             other => other,
@@ -99,7 +100,7 @@ mod tests {
         let edit_and_build = |name: &str, body: &str| {
             let source = workspace.join(format!("src/bin/{name}.rs"));
             fs::write(source, format!("fn main() {{ {body} }}")).unwrap();
-            build(workspace.path(), &workspace.join("target/debug/deps/e2e-1"))
+            build(workspace.path(), &workspace.join("target/debug/build/e2e/1/out/e2e-1"))
         };
 
         let names = ["etcd", "etcdctl", "etcdutl"];
@@ -123,9 +124,9 @@ mod tests {
     fn the_build_settings_follow_from_the_path_of_the_test() {
         let musl = Some("x86_64-unknown-linux-musl");
         for (test, expected) in [
-            ("/a/target/debug/deps/e2e-1", Some(("/a/target", None, "test"))),
-            ("/other/release/deps/e2e-1", Some(("/other", None, "release"))),
-            ("/t/x86_64-unknown-linux-musl/dist/deps/e2e-1", Some(("/t", musl, "dist"))),
+            ("/a/target/debug/build/e2e/1/out/e2e-1", Some(("/a/target", None, "test"))),
+            ("/other/release/build/e2e/1/out/e2e-1", Some(("/other", None, "release"))),
+            ("/t/x86_64-unknown-linux-musl/dist/build/e2e/1/out/e2e-1", Some(("/t", musl, "dist"))),
             ("/usr/local/bin/e2e-1", None),
         ] {
             let settings = Layout::of(Path::new(test)).map(|layout| {

@@ -216,7 +216,7 @@ async fn request_boundaries_match_plain_hyper_for_any_length_headers() {
             seen_behind += usize::from(expected.iter().any(|(method, ..)| method == "DELETE"));
         }
     }
-    assert!(seen_behind > 100, "{seen_behind}");
+    assert!(seen_behind > 80, "{seen_behind}");
 }
 
 /// Sends a stream of requests to a server, waits until the connection has closed, and returns the

@@ -148,8 +148,7 @@ impl Grammar {
                             .filter(|it| it.starts_with(char::is_uppercase))
                             .count()
                     };
-                    let drawn =
-                        self.choices[&symbol].choose_multiple(rng, if depth > 0 { 1 } else { 4 });
+                    let drawn = self.choices[&symbol].sample(rng, if depth > 0 { 1 } else { 4 });
                     let choice = drawn.min_by_key(size).expect("a choice");
                     self.expand(rng, choice, depth - 1, out);
                 }
