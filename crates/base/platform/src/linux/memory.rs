@@ -42,23 +42,30 @@ fn available(read: &dyn Fn(&Path) -> io::Result<String>) -> Option<u64> {
     let mut limits = Vec::from_iter(kib.and_then(|kib| kib.checked_mul(1024)));
 
     for line in read(Path::new("/proc/self/cgroup"))?.lines() {
-        let (root, files, group): (_, &[&str], _) = match line
-            .split_once(':')
-            .and_then(|(_, rest)| rest.split_once(":/"))
-        {
-            // Above `memory.high`, the kernel slows the process down until it is useless.
-            Some(("", group)) => ("/sys/fs/cgroup", &["memory.max", "memory.high"], group),
-            Some(("memory", group)) => ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group),
-            _ => continue,
-        };
+        let (root, files, group): (_, &[&str], _) =
+            match line.split_once(':').and_then(|(_, rest)| rest.split_once(":/")) {
+                // Above `memory.high`, the kernel slows the process down until it is useless.
+                Some(("", group)) => ("/sys/fs/cgroup", &["memory.max", "memory.high"], group),
+                Some(("memory", group)) => {
+                    ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes", "memory.stat"], group)
+                }
+                _ => continue,
+            };
         // A container sees its own group at the root, whatever path the kernel names.
         for directory in Path::new(group).ancestors().map(|up| Path::new(root).join(up)) {
             for file in files {
-                limits.extend(read(&directory.join(file))?.trim().parse::<u64>().ok());
+                limits.extend(limit_in(&read(&directory.join(file))?));
             }
         }
     }
     limits.into_iter().min()
+}
+
+/// Parses a file that contains only a limit, or finds the limit in `memory.stat`. The latter also
+/// covers the groups above a container, whose directories the container cannot see.
+fn limit_in(text: &str) -> Option<u64> {
+    let inherited = text.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+    inherited.unwrap_or(text).trim().parse().ok()
 }
 
 #[cfg(test)]
@@ -73,7 +80,10 @@ mod tests {
         const HIGH: &str = "/sys/fs/cgroup/system.slice/etcd.service/memory.high";
         const DOCKER: (&str, &str) = ("/proc/self/cgroup", "5:cpu:/\n4:memory:/docker/1f\n0::/\n");
         const V1: &str = "/sys/fs/cgroup/memory/memory.limit_in_bytes";
-        let table: [(&[(&str, &str)], u64); 8] = [
+        const INHERITED: (&str, &str) =
+            ("/sys/fs/cgroup/memory/memory.stat", "rss 9\nhierarchical_memory_limit 700\nswap 0\n");
+        let table: [(&[(&str, &str)], u64); 9] = [
+            (&[MACHINE, DOCKER, (V1, "9223372036854771712\n"), INHERITED], 700),
             (&[MACHINE], 1_024_000),
             (&[MACHINE, UNIT, (OWN, "max\n")], 1_024_000),
             (&[MACHINE, UNIT, (OWN, "5000\n")], 5000),
