@@ -93,6 +93,13 @@ tests:
       - {expr: 'count(ALERTS{alertname="EtcdQuotaNearlyUsed", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'etcd_server_key_memory_bytes', values: 800x30 810x60}
+      - {series: 'etcd_server_key_memory_limit_bytes', values: 1000x91}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdKeyMemoryNearlyUsed", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdKeyMemoryNearlyUsed", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'etcd_debugging_server_alarms', values: 0x30 1x60}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="EtcdAlarmRaised", alertstate="firing"})', eval_time: 25m}

@@ -86,6 +86,13 @@ groups:
         annotations:
           summary: "The database uses over 80 % of its quota."
           description: "Compact, delete keys, or raise --quota-backend-bytes."
+      - alert: EtcdKeyMemoryNearlyUsed
+        expr: etcd_server_key_memory_bytes / etcd_server_key_memory_limit_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The keys use over 80 % of the memory that the member has for them."
+          description: "At 100 % it refuses new keys. Delete keys and compact, or raise its memory limit."
       - alert: EtcdAlarmRaised
         expr: etcd_debugging_server_alarms == 1
         labels: {severity: critical}

@@ -240,6 +240,15 @@ export const overview = {
     "At 100% the cluster refuses puts. Compact the history under Cluster, delete keys, or raise --quota-backend-bytes.",
     "达到 100% 后集群将拒绝写入。请在“集群”中压缩历史、删除部分键，或调大 --quota-backend-bytes。",
   ],
+  keyMemoryShort: ["Key memory {percent} used", "键内存已用 {percent}"],
+  keyMemoryTitle: [
+    "The keys use {percent} of the memory that {name} has for them",
+    "键已占用 {name} 可用于键的内存的 {percent}",
+  ],
+  keyMemoryAdvice: [
+    "From 100% on, it refuses new keys. Delete keys and compact the history under Cluster, or raise its memory limit.",
+    "达到 100% 后该成员将拒绝新键。请删除部分键并在“集群”中压缩历史，或调大其内存上限。",
+  ],
   endsSoonShort: ["Certificate expires soon", "证书即将过期"],
   endedShort: ["Certificate has expired", "证书已过期"],
   endsSoonTitle: ["{certificate} expires on {date}", "{certificate} 将于 {date} 过期"],

@@ -54,6 +54,7 @@ const TEXTS: Record<string, [short: MessageName, title: MessageName, advice: Mes
   "different-snapshots": ["snapshotsDifferShort", "snapshotsDifferTitle", "snapshotsDifferAdvice"],
   "no-space": ["noSpaceShort", "NOSPACE", "noSpaceAdvice"],
   quota: ["nearlyFullShort", "nearlyFullTitle", "nearlyFullAdvice"],
+  "key-memory": ["keyMemoryShort", "keyMemoryTitle", "keyMemoryAdvice"],
   damaged: ["damagedShort", "damagedTitle", "damagedAdvice"],
   panicked: ["panickedShort", "panickedTitle", "panickedAdvice"],
   "slow-disk": ["slowDiskShort", "slowDiskTitle", "slowDiskAdvice"],

@@ -82,6 +82,7 @@ error_table! {
     Compacted = OutOfRange, "etcdserver: mvcc: required revision has been compacted";
     FutureRev = OutOfRange, "etcdserver: mvcc: required revision is a future revision";
     NoSpace = ResourceExhausted, "etcdserver: mvcc: database space exceeded";
+    KeyMemoryFull = ResourceExhausted, "etcdserver: the member has no memory for more keys; delete keys and compact, or raise its memory limit";
     LeaseNotFound = NotFound, "etcdserver: requested lease not found";
     LeaseExist = FailedPrecondition, "etcdserver: lease already exists";
     LeaseTTLTooLarge = OutOfRange, "etcdserver: too large lease TTL";

@@ -102,7 +102,7 @@ impl Machine {
 }
 
 /// Adds the keys that either branch of a transaction puts.
-fn add_put_keys(txn: &TxnRequest, keys: &mut Vec<Bytes>) {
+pub(crate) fn add_put_keys(txn: &TxnRequest, keys: &mut Vec<Bytes>) {
     for operation in txn.success.iter().chain(&txn.failure).flat_map(|op| &op.request) {
         match operation {
             Operation::RequestPut(put) => keys.push(put.key.clone()),

@@ -12,6 +12,7 @@
 //! Source:     internals/peer-protocol.md; internals/disk-formats.md; docs/format/engine-rows.md.
 
 mod contract;
+mod key_memory;
 mod kind;
 mod machine;
 mod request;
@@ -36,6 +37,7 @@ pub use contract::{
     Applied, ConfDecision, FatalError, Frozen, Local, Reply, Response, Restored, Settings,
     SnapshotBase, Source,
 };
+pub use key_memory::Addition;
 pub use kind::RequestKind;
 pub use large_delete::Continued;
 pub use machine::Machine;

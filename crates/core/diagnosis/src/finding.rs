@@ -89,6 +89,7 @@ pub(crate) enum Problem<'a> {
     TwoHistories(Member<'a>, Vec<Member<'a>>),
     NoSpace(Vec<Member<'a>>),
     Quota(Member<'a>, u64),
+    KeyMemory(Member<'a>, u64),
     Damaged(Member<'a>),
     Panicked(Member<'a>, u64),
     SlowDisk(Member<'a>, u64),
@@ -250,6 +251,12 @@ impl Problem<'_> {
                 .amount(*percent)
                 .cause(format!("{} uses {percent}% of its quota", name_of(it)))
                 .remedy(FREE_SPACE),
+            Self::KeyMemory(it, percent) => draft("key-memory", Warning, &[it])
+                .amount(*percent)
+                .cause(format!("the keys use {percent}% of the memory that {} has for them; from 100% on, \
+                                it refuses new keys", name_of(it)))
+                .remedy("Delete keys and compact, or raise its memory limit. Members that have more memory \
+                         or run Go's etcd keep accepting keys, which can get this member killed."),
             Self::Damaged(it) => draft("damaged", Warning, &[it])
                 .cause(format!("{} has a corrupt or unreadable file", name_of(it)))
                 .remedy("Its log names the file. Check the disk, and replace the member if it does not \

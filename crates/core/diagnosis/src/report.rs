@@ -70,6 +70,8 @@ pub struct Report {
     pub has_archive: bool,
     /// Whether v3 auth is on, but it lets anybody write v2 keys.
     pub has_open_v2: bool,
+    /// The memory of its keys, in percent of the size from which it refuses new keys.
+    pub key_memory_percent: u64,
     /// Whether it runs with `--unsafe-no-fsync`.
     pub skips_syncs: bool,
     /// Whether it runs with `--force-new-cluster`.

@@ -16,6 +16,8 @@ const FREQUENT_ELECTIONS: u64 = 4;
 const CLOCK_SKEW_MAX_MS: i64 = 1_000;
 /// A member that uses this much of its quota is reported. Members log a warning at the same level.
 const QUOTA_WARNING_PERCENT: u64 = 80;
+/// A member whose keys use this much of their memory is reported.
+const KEY_MEMORY_WARNING_PERCENT: u64 = 80;
 /// A certificate with less than this time left (30 days) is reported. Members log a warning at the
 /// same limit.
 const CERTIFICATE_WARNING_MS: i64 = 30 * 86_400_000;
@@ -37,6 +39,7 @@ pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) ->
     problems.extend(different_snapshots(roster));
     // The warning about a nearly full quota adds nothing once the alarm is raised.
     problems.extend(alarmed("NOSPACE").map(Problem::NoSpace).or_else(|| quota(&members)));
+    problems.extend(key_memory(roster));
     problems.extend(roster.seats.iter().flat_map(reported));
 
     let elections = roster.reports().map(|report| report.elections).max();
@@ -104,6 +107,15 @@ fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {
 
     let (member, percent) = members.iter().filter_map(fill).max_by_key(|(_, percent)| *percent)?;
     (percent >= QUOTA_WARNING_PERCENT).then_some(Problem::Quota(member, percent))
+}
+
+/// Finds the member that has the least room for keys. All members hold the same keys.
+fn key_memory<'a>(roster: &Roster<'a>) -> Option<Problem<'a>> {
+    let fill = |seat: &Seat<'a>| Some((seat.member, seat.report()?.key_memory_percent));
+    let fills = roster.seats.iter().filter_map(fill);
+
+    let (member, percent) = fills.max_by_key(|(_, percent)| *percent)?;
+    (percent >= KEY_MEMORY_WARNING_PERCENT).then_some(Problem::KeyMemory(member, percent))
 }
 
 /// Compares each member's clock with the median clock.

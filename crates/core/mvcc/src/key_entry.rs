@@ -32,6 +32,17 @@ use crate::tree;
 use chain::Chain;
 use deleted::Deleted;
 
+/// The memory of an entry apart from its key: its share of the tree, and a stub's other fields.
+const ENTRY_BYTES: usize = 80;
+/// The memory of a [`Chain`] with its smallest list.
+const CHAIN_BYTES: usize = 176;
+/// The memory of a change, in a list that grows by doubling.
+const CHANGE_BYTES: usize = 24;
+/// A lease has a copy of each of its keys, in a set.
+const ATTACHMENT_BYTES: usize = 64;
+/// While a snapshot is installed, the old and the new leases exist together.
+const ATTACHMENT_COPIES: usize = 2;
+
 /// The create revision and the version of a key at one of its revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
@@ -81,6 +92,23 @@ impl tree::Entry for KeyEntry {
 
     fn changed_at(&self) -> Revision {
         self.last().main
+    }
+
+    /// Estimates the memory of the entry without its value.
+    fn bytes(&self) -> usize {
+        // The allocator rounds sizes up, by an eighth on average.
+        let key_bytes = self.key().len();
+        let own = ENTRY_BYTES + key_bytes + key_bytes / 8;
+
+        let (history, has_lease) = match self {
+            Self::Single { .. } => (0, self.last().has_lease()),
+            Self::Deleted { .. } => (0, false),
+            Self::Chain(chain) => {
+                (CHAIN_BYTES + chain.changes.len() * CHANGE_BYTES, chain.changes.last().has_lease())
+            }
+        };
+        let attachment = if has_lease { ATTACHMENT_BYTES + key_bytes } else { 0 };
+        own + history + attachment * ATTACHMENT_COPIES
     }
 }
 

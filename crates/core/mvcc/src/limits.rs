@@ -6,6 +6,9 @@
 const LARGE_BYTES: usize = 4096;
 /// The memory limit divided by this is reserved for new small values.
 const SMALL_RESERVE_DIVISOR: usize = 4;
+/// The memory that an index of any size leaves. With none at all, even the shortest values would be
+/// dropped, which saves no memory.
+const LEFT_MIN_BYTES: usize = 1 << 20;
 
 /// The limits of one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +17,9 @@ pub struct Limits {
     /// messages take more than this, newly written values are kept only in the database, and older
     /// values are dropped from memory.
     pub memory_bytes: usize,
+    /// The memory for the [index](crate::Store::index_bytes) and the messages together. A large
+    /// index leaves the messages less than `memory_bytes`.
+    pub total_bytes: usize,
     /// The memory that a [restore](crate::Restorer) may use to sort rows, in addition to the index
     /// that it builds. With less memory, a restore is slower.
     pub sort_bytes: usize,
@@ -28,8 +34,19 @@ pub struct Limits {
 
 impl Limits {
     /// All values stay in memory, and each delete is complete at once.
-    pub const NONE: Self =
-        Self { memory_bytes: usize::MAX, sort_bytes: usize::MAX, keys_at_once: usize::MAX };
+    pub const NONE: Self = Self {
+        memory_bytes: usize::MAX,
+        total_bytes: usize::MAX,
+        sort_bytes: usize::MAX,
+        keys_at_once: usize::MAX,
+    };
+
+    /// Returns the limits that remain beside an index of `index_bytes`.
+    #[inline]
+    pub(crate) fn beside_index(self, index_bytes: usize) -> Self {
+        let left = self.total_bytes.saturating_sub(index_bytes).max(LEFT_MIN_BYTES);
+        Self { memory_bytes: self.memory_bytes.min(left), ..self }
+    }
 
     /// Three quarters of [`Limits::memory_bytes`]. Large values, and all values loaded at startup,
     /// stay in memory only up to this limit. The last quarter is reserved for newly written small

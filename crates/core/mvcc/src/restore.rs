@@ -166,7 +166,7 @@ impl Restorer {
     fn fold(&mut self) {
         let entries = merge_runs(std::mem::take(&mut self.runs));
         let Store { index, held_bytes, limits, .. } = &mut self.store;
-        let values_bytes_max = limits.bulk_bytes();
+        let values_bytes_max = limits.beside_index(index.bytes()).bulk_bytes();
 
         if index.len() == 0 {
             *index = Tree::from_sorted(entries.inspect(|entry| *held_bytes += entry.held_bytes()));

@@ -109,6 +109,12 @@ impl Store {
         self.held_bytes
     }
 
+    /// Estimates the memory of the keys and their revisions, without values.
+    #[must_use]
+    pub fn index_bytes(&self) -> usize {
+        self.index.bytes()
+    }
+
     /// The main revision of the last change.
     #[must_use]
     pub fn current_revision(&self) -> Revision {

@@ -49,6 +49,9 @@ pub(crate) trait Entry {
 
     /// The revision of the entry's last change.
     fn changed_at(&self) -> Revision;
+
+    /// The size with which the entry counts in [`Tree::bytes`].
+    fn bytes(&self) -> usize;
 }
 
 /// A summary of a subtree, with which a range can count or skip the subtree without visiting it.
@@ -70,6 +73,7 @@ struct Counts {
 pub(crate) struct Tree<E, const MAX: usize = FANOUT> {
     root: Node<E>,
     counts: Counts,
+    bytes: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -110,7 +114,7 @@ impl Shift {
 
 impl<E, const MAX: usize> Default for Tree<E, MAX> {
     fn default() -> Self {
-        Self { root: Node::Leaf(Leaf::new(Vec::new())), counts: Counts::default() }
+        Self { root: Node::Leaf(Leaf::new(Vec::new())), counts: Counts::default(), bytes: 0 }
     }
 }
 
@@ -118,6 +122,11 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// The number of entries, including those that are not live.
     pub(crate) fn len(&self) -> usize {
         self.counts.all
+    }
+
+    /// The sum of [`Entry::bytes`] over all entries.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// A revision after which no entry was created or deleted.
@@ -151,7 +160,15 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         key: &[u8],
         change: impl FnOnce(Option<&mut E>) -> (Option<E>, R),
     ) -> R {
-        let (shift, right, result) = upsert::<E, R, MAX>(&mut self.root, key, change);
+        let bytes = &mut self.bytes;
+        let counted_change = |mut slot: Option<&mut E>| {
+            *bytes -= slot.as_deref().map_or(0, E::bytes);
+            let (new, result) = change(slot.as_deref_mut());
+            *bytes += slot.as_deref().or(new.as_ref()).map_or(0, E::bytes);
+            (new, result)
+        };
+
+        let (shift, right, result) = upsert::<E, R, MAX>(&mut self.root, key, counted_change);
         self.counts.shift(shift);
 
         // The root has split, so the tree grows by one level.
@@ -169,7 +186,17 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// Passes the entry of a key to `keep`, which may change it, and removes the entry if `keep`
     /// returns false.
     pub(crate) fn retain(&mut self, key: &[u8], keep: impl FnOnce(&mut E) -> bool) {
-        let shift = retain::<E, MAX>(&mut self.root, key, keep);
+        let bytes = &mut self.bytes;
+        let counted_keep = |entry: &mut E| {
+            *bytes -= entry.bytes();
+            let is_kept = keep(entry);
+            if is_kept {
+                *bytes += entry.bytes();
+            }
+            is_kept
+        };
+
+        let shift = retain::<E, MAX>(&mut self.root, key, counted_keep);
         self.counts.shift(shift);
 
         // A root with a single child is not needed, so the tree shrinks by one level.

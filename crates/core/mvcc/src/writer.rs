@@ -135,10 +135,6 @@ impl<'a> Writer<'a> {
         self.store.current_revision = self.store.current_revision.max(self.revision());
         self.keep_within_budget();
 
-        // New keys take memory even without their values, so older values must give way.
-        let keys_max = self.events.len() * SWEPT_KEYS_PER_CHANGE;
-        self.store.evict(self.store.limits.memory_bytes, keys_max);
-
         let Self { ops, events, attach, unread, .. } = self;
         Outcome { reply, unread, ops, events, attach }
     }
@@ -148,6 +144,7 @@ impl<'a> Writer<'a> {
     /// database.
     fn keep_within_budget(&mut self) {
         let Store { index, held_bytes, limits, .. } = &mut *self.store;
+        let limits = limits.beside_index(index.bytes());
 
         let puts = || self.events.iter().filter(|event| event.kind == EventKind::Put);
         let replaced = self.replaced.iter().filter_map(|(_, latest)| latest.as_ref());
@@ -162,6 +159,9 @@ impl<'a> Writer<'a> {
                 index.upsert(&event.key, |slot| (None, slot.map(drop_value)));
             }
         }
+
+        // New keys take memory even without their values, so older values must give way.
+        self.store.evict(limits.memory_bytes, self.events.len() * SWEPT_KEYS_PER_CHANGE);
     }
 
     /// Runs a range request. If the range has many keys, or needs values from the database, this

@@ -13,6 +13,10 @@ use types::V2Code;
 
 use crate::path;
 
+/// The memory of a node apart from its path and its value: the node, its entry in its directory,
+/// and a deadline.
+const NODE_BYTES: usize = 200;
+
 /// Children by name, in byte order.
 pub(crate) type Children = BTreeMap<Arc<str>, Arc<Node>>;
 
@@ -60,6 +64,19 @@ impl Node {
             Content::File(value) => value,
             Content::Directory(_) => "",
         }
+    }
+
+    /// Estimates the memory of a node at `path` with a value of `value_bytes`. The tree has only
+    /// the last element of the path, but snapshots and deadlines have all of it.
+    pub(crate) fn bytes_of(path: &str, value_bytes: usize) -> usize {
+        NODE_BYTES + path.len() + value_bytes
+    }
+
+    /// The sum of [`Node::bytes_of`] over the node at `here` and everything below it.
+    pub(crate) fn tree_bytes(&self, here: &str) -> usize {
+        let mut bytes = 0;
+        self.visit(here, &mut |path, node| bytes += Self::bytes_of(path, node.value().len()));
+        bytes
     }
 
     /// Like [`Node::value`], but returns a shared pointer instead of a reference.

@@ -66,10 +66,14 @@ impl Store {
         path::check_limits(path, self.index)?;
 
         let key: Arc<str> = path.into();
+        let mut replaced_bytes = 0;
         let prev_node = match self.root.find(path) {
             Ok(_) if action != Action::Set => return Err(self.error(V2Code::KeyExists, path)),
             Ok(node) if node.is_directory() => return Err(self.error(V2Code::NotFile, path)),
-            Ok(node) => Some(self.view(node, &key)),
+            Ok(node) => {
+                replaced_bytes = Node::bytes_of(path, node.value().len());
+                Some(self.view(node, &key))
+            }
             // The node does not exist. If its parent directories are missing too, they are created.
             Err((V2Code::KeyNotFound, _)) => None,
             // One of the parents is a file. `find` has no other error.
@@ -93,8 +97,12 @@ impl Store {
         self.reschedule(path, prev_node.as_ref().and_then(|node| node.expiration), expiration);
         let view = self.view(&node, &key);
         let row = RowChange { path: path.to_owned(), row: Some(rows::encode(&node)) };
+        self.tree_bytes += Node::bytes_of(path, node.value().len());
+        self.tree_bytes -= replaced_bytes;
+
         let made = Node::insert(&mut self.root, path, node, self.index)
             .expect("no file is in the way: checked above");
+        self.tree_bytes += made.iter().map(|parent| Node::bytes_of(parent, 0)).sum::<usize>();
 
         // The database stores one row per node. Each new parent directory needs a row too, or the
         // tree could not be restored from the database.
@@ -153,6 +161,7 @@ impl Store {
             // that error (internals/api-quirks.md). In etcd 3.5 and later, the whole update fails.
             node.modified_index = index;
             if !lifetime.refresh {
+                self.tree_bytes = self.tree_bytes + value.len() - content.len();
                 *content = value.into();
             }
         }
@@ -214,6 +223,7 @@ impl Store {
         let mut removed = Vec::new();
         let mut removed_deadlines = Vec::new();
         node.visit(path, &mut |path, node| {
+            self.tree_bytes -= Node::bytes_of(path, node.value().len());
             removed.push(path.to_owned());
             removed_deadlines
                 .extend(node.expiration.map(|expiration| (expiration, path.to_owned())));

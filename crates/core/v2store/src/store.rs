@@ -31,6 +31,8 @@ use crate::{
 pub struct Store {
     pub(crate) root: Arc<Node>,
     pub(crate) index: u64,
+    /// The value of [`Node::tree_bytes`] for the root.
+    pub(crate) tree_bytes: usize,
     /// All expirations with the paths of their nodes, earliest first.
     pub(crate) deadlines: Arc<BTreeSet<(i64, String)>>,
     pub(crate) history: Arc<History>,
@@ -103,13 +105,16 @@ impl Store {
 
         // Neither snapshots nor rows store the set of deadlines, so rebuild it from the tree.
         let mut deadlines = BTreeSet::new();
+        let mut tree_bytes = 0;
         root.visit("/", &mut |path, node| {
+            tree_bytes += Node::bytes_of(path, node.value().len());
             deadlines.extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
         });
 
         Self {
             root,
             index,
+            tree_bytes,
             deadlines: Arc::new(deadlines),
             history: Arc::new(History::empty_at(index)),
             stats: Stats::default(),
@@ -122,6 +127,18 @@ impl Store {
     #[must_use]
     pub fn index(&self) -> u64 {
         self.index
+    }
+
+    /// Estimates the memory of the tree.
+    #[must_use]
+    pub fn tree_bytes(&self) -> usize {
+        self.tree_bytes
+    }
+
+    /// Whether there is a node at `path`.
+    #[must_use]
+    pub fn exists(&self, path: &str) -> bool {
+        self.root.find(&path::clean(path)).is_ok()
     }
 
     /// The newest 1000 events.
@@ -158,6 +175,7 @@ impl Store {
             let file = Node { content, ..Node::directory(self.index) };
             let _ = Node::insert(&mut self.root, path, file, self.index);
         }
+        self.tree_bytes = self.root.tree_bytes("/");
     }
 
     /// The operation counters.
@@ -443,6 +461,7 @@ impl Store {
             deadlines.extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
         });
 
+        assert_eq!(self.tree_bytes, self.root.tree_bytes("/"), "size of the tree");
         assert_eq!(*self.deadlines, deadlines, "deadlines do not mirror the tree");
         assert!(self.root.find(path::CLUSTER).is_ok_and(Node::is_directory), "/0 is missing");
         assert!(self.root.find(path::KEYS).is_ok_and(Node::is_directory), "/1 is missing");

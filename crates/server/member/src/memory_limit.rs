@@ -20,8 +20,8 @@ impl Shared {
     }
 
     /// Applies new limits to the running member. `value_bytes` limits the memory that holds the
-    /// current values of keys. The call moves no value: values in memory stay there, and values
-    /// that are only on disk stay there until their keys are written again.
+    /// current values of keys. The call moves no value: later writes drop the values that exceed the
+    /// limit, and values that are only on disk stay there until their keys are written again.
     pub fn resize(&self, memory: MemoryBudget, value_bytes: usize, host: &dyn Host) {
         self.memory_limit_bytes.store(memory.total_bytes, Ordering::Relaxed);
         self.proposal_bytes.store(memory.proposal_bytes(), Ordering::Relaxed);

@@ -1,6 +1,7 @@
 //! Client requests, with their timeouts, retries and forwarding.
 
 pub(crate) mod changes;
+mod key_memory;
 pub(crate) mod leases;
 pub(crate) mod maintenance;
 pub(crate) mod member_changes;

@@ -14,7 +14,7 @@ use httpserver::WebPages;
 use osdisk::OsDisk;
 use runtime::{
     ArchiveOptions, ArchivePace, CompactionBudget, HistoryLimits, LeaseCheckpoints, Options, Paths,
-    Policies, StoreLimits, Timing, Tuning,
+    Policies, Timing, Tuning,
 };
 
 use crate::error::StartError;
@@ -49,11 +49,7 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
             events: flags.v2_history_events,
             bytes: flags.v2_history_bytes,
         },
-        store: StoreLimits {
-            memory_bytes: Memory::of(config).value_bytes(),
-            sort_bytes: Memory::of(config).budget().sort_bytes(),
-            keys_at_once: types::limits::DELETE_AT_ONCE_KEYS,
-        },
+        store: Memory::of(config).store_limits(),
         max_request_bytes: flags.max_request_bytes,
         warning_apply_duration: flags.warning_apply_duration,
         compaction: CompactionBudget {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use config::Config;
-use runtime::{Handle, MemoryBudget};
+use runtime::{Handle, MemoryBudget, StoreLimits};
 
 /// By default, values may use the memory limit divided by this number. The rest is for the index,
 /// the log, requests and the page cache, from which further values are read.
@@ -45,6 +45,10 @@ impl Memory {
             bytes => bytes,
         };
         usize::try_from(bytes).unwrap_or(usize::MAX)
+    }
+
+    pub(crate) fn store_limits(self) -> StoreLimits {
+        self.budget().store_limits(self.value_bytes(), types::limits::DELETE_AT_ONCE_KEYS)
     }
 
     pub(crate) fn budget(self) -> MemoryBudget {

@@ -152,6 +152,7 @@ impl Member {
             store: match config.shape {
                 Shape::Tight => mvcc::Limits {
                     memory_bytes: [0, 300, usize::MAX][(self.id.0 % 3) as usize],
+                    total_bytes: usize::MAX,
                     sort_bytes: 5000,
                     keys_at_once: usize::from(self.id.0.is_multiple_of(4)),
                 },

@@ -218,7 +218,7 @@ proptest! {
         script in vec((request(), range_request(), 0..20_u8), 1..80),
     ) {
         let mut free = Member::new(Limits::NONE);
-        let mut tight = Member::new(Limits { memory_bytes, sort_bytes: 1000, keys_at_once });
+        let mut tight = Member::new(Limits { memory_bytes, sort_bytes: 1000, keys_at_once, ..Limits::NONE });
         let mut log = Vec::new();
         for (request, range, then) in script {
             let entry = free.peer.next(v3(&request));

@@ -7,6 +7,7 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
     /// must be strictly ascending.
     pub(crate) fn from_sorted(mut entries: impl Iterator<Item = E>) -> Self {
         let mut leaves: Vec<Child<E>> = Vec::new();
+        let mut bytes = 0;
         loop {
             let mut leaf = Vec::with_capacity(MAX);
             leaf.extend(entries.by_ref().take(MAX));
@@ -22,15 +23,16 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             };
 
             leaf.shrink_to_fit();
+            bytes += leaf.iter().map(E::bytes).sum::<usize>();
             leaves.push(Child { low, counts: count(&leaf), node: Node::Leaf(Leaf::new(leaf)) });
         }
 
-        Self::from_level(leaves)
+        Self::from_level(leaves, bytes)
     }
 
     /// Builds the tree above `level`, the nodes of its lowest level: groups the nodes under new
     /// parents, and repeats that with the parents until only the root is left.
-    fn from_level(mut level: Vec<Child<E>>) -> Self {
+    fn from_level(mut level: Vec<Child<E>>, bytes: usize) -> Self {
         while level.len() > 1 {
             let mut children = level.into_iter();
             level = Vec::with_capacity(children.len().div_ceil(MAX));
@@ -51,6 +53,10 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
         }
 
         // `level` is empty only if there were no entries at all.
-        level.pop().map_or_else(Self::default, |root| Self { root: root.node, counts: root.counts })
+        level.pop().map_or_else(Self::default, |root| Self {
+            root: root.node,
+            counts: root.counts,
+            bytes,
+        })
     }
 }

@@ -22,6 +22,8 @@ impl<E: Entry, const MAX: usize> Tree<E, MAX> {
             "counts of the tree"
         );
 
+        assert_eq!(self.bytes, self.iter().map(E::bytes).sum(), "size of the entries");
+
         if let Node::Inner(children) = &self.root {
             assert!(children.len() > 1, "a root with {} children", children.len());
         }

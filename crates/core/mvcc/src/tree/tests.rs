@@ -29,6 +29,10 @@ impl Entry for Item {
     fn changed_at(&self) -> Revision {
         Revision(self.value.into())
     }
+
+    fn bytes(&self) -> usize {
+        self.key.len() + usize::from(self.live)
+    }
 }
 
 #[derive(Clone, Debug)]

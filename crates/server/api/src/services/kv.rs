@@ -52,6 +52,11 @@ pub(crate) async fn put(call: &mut Call, request: pb::PutRequest) -> Result<pb::
     mvcc::check_put(&request)?;
     call.authorize(|may| may.put(&request)).await?;
     check_size(call, &request)?;
+    if let Some(check) =
+        call.handle().key_memory_check(|| Some(apply::Addition::Puts(vec![request.key.clone()])))
+    {
+        check.await?;
+    }
     let _space = call.handle().check_space(apply::put_cost(&request)).await?;
     let done = call.propose(|entry| entry.put = Some(request)).await?;
     match (call.header_of(&done), done.response) {
@@ -80,6 +85,9 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     }
     call.authorize(|may| may.txn(&request)).await?;
     check_size(call, &request)?;
+    if let Some(check) = call.handle().key_memory_check(|| apply::Addition::of_txn(&request)) {
+        check.await?;
+    }
     let _space = call.handle().check_txn_space(&request).await?;
     if txn_memory::may_need_much(&request) {
         Box::pin(txn_memory::reserve(call, &request)).await?;

@@ -16,6 +16,9 @@ pub(crate) async fn grant(
     call: &mut Call,
     mut request: pb::LeaseGrantRequest,
 ) -> Result<pb::LeaseGrantResponse> {
+    if let Some(check) = call.handle().key_memory_check(|| Some(apply::Addition::Lease)) {
+        check.await?;
+    }
     let _space = call.handle().check_space(apply::lease_cost()).await?;
     while request.id == 0 {
         request.id = call.handle().next_id().0.cast_signed() & i64::MAX;

@@ -149,7 +149,7 @@ flags! {
     /// the visible cores, and lowers a number above 2 to one per 64 MiB of memory.
     pub cores: u64 = "0", Member;
     /// Memory that the member may use, in bytes, and at least 128 MiB. Requests that would exceed it
-    /// wait or are rejected. 0 follows the limit of the machine or container.
+    /// wait or are rejected, and so are new keys. 0 follows the limit of the machine or container.
     pub memory_limit_bytes: u64 = "0", Member;
 
     /// Memory for current v3 keys and values, in bytes. Further values are read from the database.

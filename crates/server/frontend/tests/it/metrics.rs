@@ -172,6 +172,8 @@ async fn every_etcd_metric_is_exported_or_listed_as_missing_with_a_reason() {
         "etcd_http_requests_refused_total",
         "etcd_mvcc_value_memory_bytes",
         "etcd_mvcc_value_memory_limit_bytes",
+        "etcd_server_key_memory_bytes",
+        "etcd_server_key_memory_limit_bytes",
         "etcd_server_memory_limit_bytes",
         "etcd_server_panics_total",
         "etcd_server_quota_backend_warning",

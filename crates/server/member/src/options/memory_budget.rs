@@ -5,6 +5,8 @@
 use consensus::ByteLimits;
 use types::limits;
 
+use crate::key_memory::KeyMemory;
+
 /// Lower bound on the assumed memory size, so that the largest requests still fit.
 const MEMORY_MIN_BYTES: u64 = 128 << 20;
 
@@ -72,10 +74,15 @@ impl MemoryBudget {
         Self { total_bytes: self.total_bytes, raft: self.raft, ..soft }
     }
 
-    /// Returns the value for [`mvcc::Limits::sort_bytes`].
+    /// Returns the limits of a key-value store that may hold `value_bytes` of values.
     #[must_use]
-    pub fn sort_bytes(&self) -> usize {
-        self.total_bytes / SORT_DIVISOR
+    pub fn store_limits(&self, value_bytes: usize, keys_at_once: usize) -> mvcc::Limits {
+        mvcc::Limits {
+            memory_bytes: value_bytes,
+            total_bytes: KeyMemory::new(0, self.total_bytes).overwrite_limit_bytes,
+            sort_bytes: self.total_bytes / SORT_DIVISOR,
+            keys_at_once,
+        }
     }
 
     /// Returns the memory that the events of one revision may take even if none is free.

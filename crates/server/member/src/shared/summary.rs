@@ -4,7 +4,7 @@
 //!
 //! Invariants: the copy is updated before the replicated state is unlocked.
 
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use apply::Machine;
@@ -21,6 +21,7 @@ pub struct Summary {
     revision: AtomicI64,
     compacted: AtomicI64,
     has_v2_data: AtomicBool,
+    key_bytes: AtomicUsize,
     mark: OnceLock<Mark>,
 }
 
@@ -31,6 +32,7 @@ impl Summary {
             revision: machine.store().current_revision().0.into(),
             compacted: machine.store().compacted_revision().0.into(),
             has_v2_data: apply::has_v2_data(machine.v2()).into(),
+            key_bytes: machine.key_bytes().into(),
             mark: machine.history_mark().map(OnceLock::from).unwrap_or_default(),
         }
     }
@@ -58,6 +60,12 @@ impl Summary {
         self.has_v2_data.load(Ordering::Acquire)
     }
 
+    /// Returns [`Machine::key_bytes`].
+    #[inline]
+    pub(crate) fn key_bytes(&self) -> usize {
+        self.key_bytes.load(Ordering::Relaxed)
+    }
+
     /// Returns the history mark.
     pub(crate) fn mark(&self) -> Option<Mark> {
         self.mark.get().copied()
@@ -81,5 +89,6 @@ impl Summary {
         self.revision.store(machine.store().current_revision().0, Ordering::Release);
         self.compacted.store(machine.store().compacted_revision().0, Ordering::Release);
         self.has_v2_data.store(apply::has_v2_data(machine.v2()), Ordering::Release);
+        self.key_bytes.store(machine.key_bytes(), Ordering::Relaxed);
     }
 }

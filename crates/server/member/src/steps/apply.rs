@@ -92,8 +92,8 @@ impl Step for Apply {
             (ToApply::V2Leave(id), _) => self.v2_watchers.leave(id),
             (ToApply::Resize(memory, value_bytes), _) => {
                 self.shared.tuning.memory = *memory;
-                self.settings.store.memory_bytes = value_bytes;
-                self.settings.store.sort_bytes = memory.sort_bytes();
+                self.settings.store =
+                    memory.store_limits(value_bytes, self.settings.store.keys_at_once);
                 self.shared.state.write().machine.set_store_limits(self.settings.store);
             }
             (ToApply::SnapshotSaved(index, bytes), _) => {
@@ -417,6 +417,7 @@ impl Apply {
         let ops = machine.compact_step(rows, at);
         stats.compacted_rows.add(ops.len() as u64);
         overlay.extend(ops.into_iter().chain(stamps));
+        self.shared.summary.update(machine);
 
         let pause = clock.now() - began;
         stats.index_pauses.observe(pause);

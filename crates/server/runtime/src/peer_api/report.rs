@@ -78,6 +78,7 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         rivals: handle.inner().shared.raft.rivals(Instant::now()).iter().map(|id| id.0).collect(),
         has_archive: handle.options().archive.is_some(),
         has_open_v2,
+        key_memory_percent: handle.key_memory().percent(),
         skips_syncs: handle.options().no_sync,
         forces_new_cluster: handle.options().policies.has_force_flag,
         snapshot_failures: snapshot_failures(handle),

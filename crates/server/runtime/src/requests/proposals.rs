@@ -200,6 +200,7 @@ impl Handle {
         mut request: V2Request,
         author: &Author<'_>,
     ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send + use<'_> {
+        let memory_check = self.key_memory_check(|| apply::Addition::of_v2(&request));
         let id = self.next_id();
         request.id = id.0;
         let mut data = Vec::with_capacity(request.encoded_len() + author.field_max_bytes());
@@ -207,6 +208,9 @@ impl Handle {
         self.stamp(&mut data, author);
         let data = Bytes::from(data);
         async move {
+            if let Some(check) = memory_check {
+                check.await?;
+            }
             match self.submit(&self.client(), id, data, V2_REQUEST_MAX_BYTES).await?.reply? {
                 Reply::V2(result) => Ok(result.map(|event| *event).map_err(|error| *error)),
                 Reply::V3(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),

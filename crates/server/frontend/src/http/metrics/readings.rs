@@ -21,6 +21,8 @@ pub(crate) struct Readings {
     pub(super) keys: usize,
     /// Used and allowed bytes.
     pub(super) value_memory: (usize, usize),
+    /// The memory of the keys, and the size from which new keys are refused.
+    pub(super) key_memory: (usize, usize),
     pub(super) memory_limit_bytes: usize,
     pub(super) panics: u64,
     pub(super) proposals_pending: usize,
@@ -84,6 +86,7 @@ impl Readings {
             let is_active = is_member.then(|| transport.active_since(id).is_some());
             Peer { id, is_active, stats }
         });
+        let key_memory = handle.key_memory();
         Self {
             status: handle.status().await,
             compact_revision,
@@ -92,6 +95,7 @@ impl Readings {
             quota_used_bytes: handle.quota_used_bytes(),
             keys,
             value_memory,
+            key_memory: (key_memory.used_bytes, key_memory.limit_bytes),
             memory_limit_bytes: handle.memory_limit_bytes(),
             panics: runtime::panic_count(),
             proposals_pending: handle.proposals_pending(),
@@ -112,6 +116,7 @@ impl Readings {
         self.add_raft(families);
         self.add_versions(families);
         self.add_store(families);
+        self.add_memory(families);
         self.add_watches(families);
         self.add_alarms(families);
         self.add_held_back(families);
@@ -208,21 +213,6 @@ impl Readings {
                 as_f64(self.keys as u64),
             ),
             (
-                "etcd_mvcc_value_memory_bytes",
-                "Memory used by current v3 keys and values.",
-                as_f64(self.value_memory.0 as u64),
-            ),
-            (
-                "etcd_mvcc_value_memory_limit_bytes",
-                "Memory limit for v3 values; further values stay on disk.",
-                as_f64(self.value_memory.1 as u64),
-            ),
-            (
-                "etcd_server_memory_limit_bytes",
-                "Memory that the member may use.",
-                as_f64(self.memory_limit_bytes as u64),
-            ),
-            (
                 "etcd_debugging_mvcc_current_revision",
                 "Current revision of the store.",
                 signed(status.revision.0),
@@ -246,6 +236,39 @@ impl Readings {
                 "etcd_server_quota_used_bytes",
                 "Bytes that count towards the quota.",
                 as_f64(self.quota_used_bytes),
+            ),
+        ];
+        for (name, help, value) in gauges {
+            families.gauge(name, help, value);
+        }
+    }
+
+    fn add_memory(&self, families: &mut Families) {
+        let gauges = [
+            (
+                "etcd_mvcc_value_memory_bytes",
+                "Memory used by current v3 keys and values.",
+                as_f64(self.value_memory.0 as u64),
+            ),
+            (
+                "etcd_mvcc_value_memory_limit_bytes",
+                "Memory limit for v3 values; further values stay on disk.",
+                as_f64(self.value_memory.1 as u64),
+            ),
+            (
+                "etcd_server_key_memory_bytes",
+                "Memory needed by keys, their revisions, leases and the v2 tree.",
+                as_f64(self.key_memory.0 as u64),
+            ),
+            (
+                "etcd_server_key_memory_limit_bytes",
+                "Key memory from which new keys are refused.",
+                as_f64(self.key_memory.1 as u64),
+            ),
+            (
+                "etcd_server_memory_limit_bytes",
+                "Memory that the member may use.",
+                as_f64(self.memory_limit_bytes as u64),
             ),
         ];
         for (name, help, value) in gauges {

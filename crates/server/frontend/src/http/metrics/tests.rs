@@ -49,6 +49,7 @@ fn readings() -> Readings {
         quota_used_bytes: 1024,
         keys: 6,
         value_memory: (300, 4000),
+        key_memory: (200, 9000),
         memory_limit_bytes: 16000,
         panics: 3,
         proposals_pending: 1,
@@ -140,6 +141,8 @@ etcd_server_heartbeat_send_failures_total 0
 etcd_server_id{server_id=\"ab\"} 1
 etcd_server_is_leader 1
 etcd_server_is_learner 0
+etcd_server_key_memory_bytes 200
+etcd_server_key_memory_limit_bytes 9000
 etcd_server_leader_changes_seen_total 0
 etcd_server_learner_promote_failures{Reason=\"etcdserver: can only promote a learner member \
 which is in sync with leader\"} 0

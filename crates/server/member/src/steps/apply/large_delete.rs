@@ -110,6 +110,7 @@ impl Apply {
             let Continued { applied, position, keys } = machine.delete_step(key)?;
             let sub = i64::try_from(position).unwrap_or(i64::MAX);
             overlay.add_tombstones(RevKey::new(applied.revision, sub), keys);
+            shared.summary.update(machine);
             (machine.store().is_unfinished(applied.revision), applied, position)
         };
 

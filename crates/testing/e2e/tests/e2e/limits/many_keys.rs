@@ -1,12 +1,14 @@
-//! Tests the peaks of a member whose keys take most of its memory.
+//! Tests a member whose keys take most of its memory.
 
 use std::time::Duration;
 
 use e2e::v3::typed::{self, with_prefix};
-use e2e::{Client, Cluster, Etcd, Program, eventually};
+use e2e::{Client, Cluster, Etcd, Program, eventually, http, v2};
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchResponse};
+use types::EtcdError;
 
 use super::memory::{peak_kib, with_memory};
+use crate::observability::doctor::expect;
 
 const MEMORY_KIB: u64 = 128 * 1024;
 const KEYS: usize = 190_000;
@@ -122,5 +124,62 @@ fn a_follower_installs_a_snapshot_within_the_memory() {
         cluster.wait_applied();
         assert_eq!(hash(cluster.member(away)), hash(cluster.member(leader)));
         assert_within_memory(cluster.member(away));
+    });
+}
+
+#[test]
+fn new_keys_are_refused_until_kubernetes_has_cleaned_up() {
+    with_memory(MEMORY_KIB, || {
+        let mut cluster = Cluster::start("keys-full", Program::Ours, 1);
+        let client = cluster.connect(0).with_timeout(TIMEOUT);
+        client.put("compact_rev_key", "0");
+        let key = |number: usize| format!("k{:0KEY_BYTES$}", number * 7919 % 1_000_003);
+        let put = |number| PutRequest { key: key(number).into(), ..PutRequest::default() };
+        let refusal = (0..2 * KEYS)
+            .step_by(125)
+            .find_map(|first| client.put_all((first..first + 125).map(put).collect()).err());
+        assert_eq!(refusal.expect("a refusal").message, EtcdError::KeyMemoryFull.text());
+        assert!(client.count("k").expect("a count") > 200_000);
+        expect(&cluster.endpoints(), &[], 1, &["key-memory"]);
+        assert_within_memory(cluster.member(0));
+
+        cluster.member_mut(0).kill_and_restart();
+        let client = cluster.connect(0).with_timeout(TIMEOUT);
+        assert!(client.try_put("new", "v").is_err());
+        assert!(v2::try_put(cluster.member(0).client(), "new", "value=v").is_none());
+
+        // Kubernetes marks an object before it deletes it, and records each compaction in a key.
+        client.put_all((0..125).map(put).collect()).expect("overwrites");
+        delete_all(&client);
+        let revision = client.put("compact_rev_key", "1");
+        client.compact(revision).expect("a compaction");
+        eventually("room for a key", TIMEOUT, || client.try_put("new", "v").ok());
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
+fn a_v2_queue_is_refused_before_it_fills_the_memory() {
+    with_memory(MEMORY_KIB, || {
+        let mut cluster =
+            Cluster::with_options("v2-full", &[Program::Ours], &[("snapshot-count", "100")]);
+        let server = cluster.member(0).client();
+        let send = |method, path: &str, form: &str| {
+            http::form(server, method, &format!("/v2/keys/{path}"), form).expect("a response")
+        };
+        send("PUT", "alive", "value=v&ttl=600");
+
+        let job = format!("value={}", "v".repeat(50_000));
+        let refusal = (0..1000).map(|_| send("POST", "queue", &job)).find(|it| it.status != 201);
+        assert!(refusal.expect("a refusal").body.contains(EtcdError::KeyMemoryFull.text()));
+        assert_within_memory(cluster.member(0));
+
+        cluster.member_mut(0).kill_and_restart();
+        assert_eq!(send("PUT", "alive", "refresh=true&ttl=600").status, 200);
+        assert_eq!(send("PUT", "alive", "value=w").status, 200);
+        assert_eq!(send("PUT", "new", "value=w").status, 500);
+        assert_eq!(send("DELETE", "queue?recursive=true", "").status, 200);
+        assert_eq!(send("POST", "queue", &job).status, 201);
+        assert_within_memory(cluster.member(0));
     });
 }

@@ -1,0 +1,80 @@
+//! The memory that the keys need, and the writes that add to it.
+//!
+//! Owns:       nothing.
+//! Uses:       the estimates of `mvcc` and `v2store`.
+//! Never:      affects the result of an entry. Members have different limits, so writes are refused
+//!             before they are proposed.
+//! Source:     docs/decisions/0083-keys-have-a-memory-limit.md.
+
+use bytes::Bytes;
+use proto::etcdserverpb::TxnRequest;
+use proto::v2_request::V2Request;
+
+use crate::large_delete::add_put_keys;
+use crate::machine::Machine;
+
+/// The memory of a lease without its keys: its entry in the table, and its deadline on the leader.
+const LEASE_BYTES: usize = 400;
+/// While a snapshot is installed, the v2 tree exists as the old tree, as the snapshot's JSON, as the
+/// tree from that JSON, and as the tree from the database.
+const V2_COPIES: usize = 4;
+
+/// What a write may add to the memory of the keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Addition {
+    /// Revisions of these v3 keys, which may not exist yet.
+    Puts(Vec<Bytes>),
+    /// A lease.
+    Lease,
+    /// A value for the v2 node at this path, which may not exist yet.
+    V2Put(String),
+    /// A v2 node with a generated name.
+    V2Post,
+}
+
+impl Addition {
+    /// Returns the puts of both branches of a transaction, or `None` if it has no put.
+    #[must_use]
+    pub fn of_txn(txn: &TxnRequest) -> Option<Self> {
+        let mut keys = Vec::new();
+        add_put_keys(txn, &mut keys);
+        (!keys.is_empty()).then_some(Self::Puts(keys))
+    }
+
+    /// Returns `None` for reads, deletes and renewals, and for changes of users and members.
+    #[must_use]
+    pub fn of_v2(request: &V2Request) -> Option<Self> {
+        let is_renewal = request.refresh == Some(true);
+        if is_renewal || !request.path.starts_with(v2store::path::KEYS) {
+            return None;
+        }
+
+        match request.method.as_str() {
+            "PUT" => Some(Self::V2Put(request.path.clone())),
+            "POST" => Some(Self::V2Post),
+            _ => None,
+        }
+    }
+}
+
+impl Machine {
+    /// Estimates the memory that only deletes and compactions can free: the v3 keys with their
+    /// revisions, the leases, and the v2 tree. v3 values do not count, because they give way.
+    #[must_use]
+    pub fn key_bytes(&self) -> usize {
+        let leases = self.leases().ids().len();
+        self.kv.index_bytes() + leases * LEASE_BYTES + self.v2.tree_bytes() * V2_COPIES
+    }
+
+    /// Whether a write may create a key that does not exist now.
+    #[must_use]
+    pub fn creates_key(&self, addition: &Addition) -> bool {
+        match addition {
+            Addition::Puts(keys) => keys.iter().any(|key| self.kv.latest(key).is_none()),
+            // A client may need a new lease to write an existing key again.
+            Addition::Lease => false,
+            Addition::V2Put(path) => !self.v2.exists(path),
+            Addition::V2Post => true,
+        }
+    }
+}
