@@ -4,9 +4,6 @@
 
 use crate::shared::Shared;
 
-/// The memory that a member needs whatever its limit: its threads, its code and the tail of its log.
-const BASE_BYTES: usize = 21 << 20;
-
 /// The memory of the keys, and its two limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyMemory {
@@ -19,15 +16,15 @@ pub struct KeyMemory {
 }
 
 impl KeyMemory {
-    /// Returns the limits of a process that may use `memory_bytes`. The last quarter is for
-    /// requests, for sorting the keys at a start, and for the rows of a large delete.
+    /// Returns the limits of a process that may use `memory_bytes`.
+    ///
+    /// Values give way to keys, but the allocator cannot always reuse their memory for keys. So a
+    /// quarter of the memory may stay occupied. The rest is for requests, starts and large deletes.
     #[inline]
     pub(crate) fn new(used_bytes: usize, memory_bytes: usize) -> Self {
-        Self {
-            used_bytes,
-            limit_bytes: (memory_bytes / 3 * 2).saturating_sub(BASE_BYTES),
-            overwrite_limit_bytes: (memory_bytes / 4 * 3).saturating_sub(BASE_BYTES),
-        }
+        let limit_bytes = memory_bytes / 2;
+        let reserve_bytes = memory_bytes / 16;
+        Self { used_bytes, limit_bytes, overwrite_limit_bytes: limit_bytes + reserve_bytes }
     }
 
     /// Whether new keys are refused.

@@ -18,7 +18,7 @@ use crate::tombstones::Tombstones;
 
 /// Maximum number of rows of the bucket `key` in one batch, when [`Rows::to_parts`] splits a commit
 /// into several batches.
-const PART_ROWS: usize = 32_768;
+const PART_ROWS: usize = 8192;
 
 /// The key of a row, and its new value; `None` marks a deleted row.
 type Change = (Bytes, Option<Bytes>);

@@ -17,6 +17,11 @@ const IN_FLIGHT_DIVISOR: u64 = 32;
 /// Sorting the rows of the database, at a start or for a received snapshot, may take 1/8 of the
 /// memory.
 const SORT_DIVISOR: usize = 8;
+/// The part of that share which is left to the allocator, because it cannot return all freed rows.
+const SORT_RESERVE_BYTES: usize = 8 << 20;
+/// The entries after the last snapshot may take 1/4 of the memory. Only a large v2 tree lets them
+/// grow that far.
+const REPLAY_DIVISOR: u64 = 4;
 /// The events of one revision may always take 1/16 of the memory, and more if more is free.
 const REVISION_DIVISOR: usize = 16;
 /// Each buffer of rows or watch events may take 1/64 of the memory.
@@ -80,9 +85,16 @@ impl MemoryBudget {
         mvcc::Limits {
             memory_bytes: value_bytes,
             total_bytes: KeyMemory::new(0, self.total_bytes).overwrite_limit_bytes,
-            sort_bytes: self.total_bytes / SORT_DIVISOR,
+            sort_bytes: (self.total_bytes / SORT_DIVISOR).saturating_sub(SORT_RESERVE_BYTES),
             keys_at_once,
         }
+    }
+
+    /// Returns the most that the log may grow between two snapshots. A start holds these entries
+    /// while it loads the keys.
+    #[must_use]
+    pub fn replayed_bytes(&self) -> u64 {
+        self.raft.log_bytes.min(self.total_bytes as u64 / REPLAY_DIVISOR)
     }
 
     /// Returns the memory that the events of one revision may take even if none is free.

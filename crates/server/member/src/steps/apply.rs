@@ -188,7 +188,7 @@ impl Apply {
             dropped_events: Vec::new(),
             snapshots: SnapshotTrigger::new(
                 shared.options.snapshot_count,
-                shared.tuning.memory.raft.log_bytes,
+                shared.tuning.memory.replayed_bytes(),
                 snapshot_index,
             ),
             generation: Generation::default(),
