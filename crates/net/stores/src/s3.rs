@@ -129,8 +129,7 @@ impl Bucket {
         let runtime = self.runtime.as_ref().expect("the runtime is dropped last");
         let mut failed_at = None;
         loop {
-            // `object_store` panics if a credential server sends a token with a line end. That fails
-            // only this request, because the next token may be valid.
+            // A panic in `object_store` must fail only this request, so that the archive goes on.
             let attempt = AssertUnwindSafe(|| runtime.block_on(work(&self.client())));
             let Ok(result) = catch_unwind(attempt) else {
                 return Err(StoreError(format!("{action}: the S3 client panicked; see the log")));

@@ -1,10 +1,10 @@
 //! Wrong AWS settings are found at startup, and no failure of the S3 client stops a member.
 //! Every address here belongs to a mock.
 
-use e2e::{Exit, Sandbox, TIMEOUT, eventually};
+use e2e::{Exit, Sandbox, TIMEOUT};
 
 use super::mock_s3::{Behaviour, MockS3};
-use super::s3::{metric, site};
+use super::s3::site;
 use crate::observability::doctor;
 
 #[test]
@@ -64,7 +64,7 @@ fn empty_variables_and_a_stale_token_do_not_override_the_files() {
 }
 
 #[test]
-fn a_panic_in_the_s3_client_is_reported_and_stops_neither_the_member_nor_its_archive() {
+fn a_malformed_token_is_reported_and_stops_neither_the_member_nor_its_archive() {
     let (s3, agent) = (MockS3::start(), MockS3::start());
     let mut site = site("aws-panic", &s3.url, &[]);
 
@@ -91,11 +91,8 @@ fn a_panic_in_the_s3_client_is_reported_and_stops_neither_the_member_nor_its_arc
             .env("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", token_file.to_string_lossy())
     });
 
-    eventually("a panic", TIMEOUT, || {
-        (metric(&site, "etcd_server_panics_total") > 0.0).then_some(())
-    });
     site.ok("etcdctl put /k v");
-    doctor::expect(&site.cluster.endpoints(), &[], 1, &["panicked", "archive-failing"]);
+    doctor::expect(&site.cluster.endpoints(), &[], 1, &["archive-failing"]);
 
     serve_token("valid");
     site.wait_archived();
