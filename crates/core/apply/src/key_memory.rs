@@ -62,8 +62,13 @@ impl Machine {
     /// revisions, the leases, and the v2 tree. v3 values do not count, because they give way.
     #[must_use]
     pub fn key_bytes(&self) -> usize {
+        // A snapshot also has the newest v2 events. Nothing removes them on request, so they count
+        // only up to the size of the tree. Otherwise no delete could make room.
+        let tree_bytes = self.v2.tree_bytes();
+        let v2_bytes = tree_bytes + self.v2.history().value_bytes().min(tree_bytes);
+
         let leases = self.leases().ids().len();
-        self.kv.index_bytes() + leases * LEASE_BYTES + self.v2.tree_bytes() * V2_COPIES
+        self.kv.index_bytes() + leases * LEASE_BYTES + v2_bytes * V2_COPIES
     }
 
     /// Whether a write may create a key that does not exist now.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use types::{V2Code, V2Error};
 
-use crate::{Action, Event};
+use crate::{Action, Event, NodeView};
 
 /// Maximum number of events in memory; at this limit, a new event replaces the oldest one.
 pub const CAPACITY: usize = 1000;
@@ -27,6 +27,7 @@ pub struct History {
     front: usize,
     start_index: u64,
     last_index: u64,
+    value_bytes: usize,
 }
 
 impl History {
@@ -55,11 +56,12 @@ impl History {
     /// Adds an event.
     pub(crate) fn push(&mut self, event: Arc<Event>) {
         if self.events.len() == CAPACITY {
-            self.events.pop_front();
+            self.value_bytes -= self.events.pop_front().map_or(0, |oldest| value_bytes(&oldest));
             self.front = (self.front + 1) % CAPACITY;
         }
 
         self.last_index = event.node.modified_index;
+        self.value_bytes += value_bytes(&event);
         self.events.push_back(event);
         self.start_index = self.events[0].node.modified_index;
     }
@@ -67,6 +69,12 @@ impl History {
     /// The events, oldest first.
     pub fn events(&self) -> impl ExactSizeIterator<Item = &Arc<Event>> {
         self.events.iter()
+    }
+
+    /// The size of the new and the previous values in all events.
+    #[must_use]
+    pub fn value_bytes(&self) -> usize {
+        self.value_bytes
     }
 
     /// The index of the oldest event.
@@ -116,6 +124,11 @@ impl History {
 pub fn cleared(oldest: u64, since: u64, store_index: u64) -> V2Error {
     let cause = format!("the requested history has been cleared [{oldest}/{since}]");
     V2Error::new(V2Code::EventIndexCleared, cause, store_index)
+}
+
+fn value_bytes(event: &Event) -> usize {
+    let bytes = |node: &NodeView| node.value.as_deref().map_or(0, str::len);
+    bytes(&event.node) + event.prev_node.as_ref().map_or(0, bytes)
 }
 
 fn matches(event: &Event, key: &str, recursive: bool) -> bool {

@@ -2,8 +2,6 @@
 //!
 //! Source:     docs/decisions/0083-keys-have-a-memory-limit.md.
 
-use crate::shared::Shared;
-
 /// The memory of the keys, and its two limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyMemory {
@@ -44,13 +42,5 @@ impl KeyMemory {
     #[must_use]
     pub fn percent(self) -> u64 {
         (self.used_bytes as u64 * 100).checked_div(self.limit_bytes as u64).unwrap_or(0)
-    }
-}
-
-impl Shared {
-    /// Returns the memory of the keys as of the last applied entry.
-    #[inline]
-    pub fn key_memory(&self) -> KeyMemory {
-        KeyMemory::new(self.summary.key_bytes(), self.memory_limit_bytes())
     }
 }

@@ -3,11 +3,18 @@
 use std::sync::atomic::Ordering;
 
 use crate::host::Host;
+use crate::key_memory::KeyMemory;
 use crate::message::{Message, ToApply, ToRaft};
 use crate::options::memory_budget::MemoryBudget;
 use crate::shared::Shared;
 
 impl Shared {
+    /// Returns the memory of the keys as of the last applied entry.
+    #[inline]
+    pub fn key_memory(&self) -> KeyMemory {
+        KeyMemory::new(self.summary.key_bytes(), self.memory_limit_bytes())
+    }
+
     /// Returns [`MemoryBudget::total_bytes`].
     pub fn memory_limit_bytes(&self) -> usize {
         self.memory_limit_bytes.load(Ordering::Relaxed)
