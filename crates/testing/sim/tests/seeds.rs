@@ -105,7 +105,7 @@ fn a_second_bootstrap_keeps_its_writes_when_old_members_return() {
 
 #[test]
 fn automatic_membership_replaces_members_that_lose_their_volumes() {
-    let total = check(Shape::Auto, 0..60);
+    let total = check(Shape::Auto, 0..75);
     for name in
         ["fault: volume lost", "fault: crash while empty", "members replaced", "volumes set aside"]
     {
