@@ -20,6 +20,9 @@ use baseline::{Baseline, Verdict};
 /// Pairs of cases, and the maximum allowed ratio between the counts of the first and the second
 /// case. These ratios do not depend on the compiler.
 const RATIOS: &[(&str, &str, f64)] = &[("get/old-revisions", "get/fresh", 1.05)];
+/// mimalloc chooses some pages at random, and a nearly full page adds up to 5 % to a small case. So
+/// the count of a case is the lowest of this many rounds.
+const ROUNDS: usize = 3;
 /// Pattern for the name of the only function in which callgrind counts instructions.
 const COUNTED: &str = "*counted_section*";
 
@@ -38,16 +41,35 @@ type Count = (String, f64);
 pub(crate) fn run(bless: bool) -> Result<()> {
     let binary = build()?;
     let cases = list(&binary)?;
-    let counts = count_all(&binary, &cases)?;
     let host = host()?;
     let path = crate::workspace().join("crates/testing/micro/instructions.txt");
-    let mut failures = check_ratios(&counts);
+
+    let mut counts = count_all(&binary, &cases)?;
+    let count_again = |counts: &mut [Count]| -> Result<()> {
+        for ((_, lowest), (_, count)) in counts.iter_mut().zip(count_all(&binary, &cases)?) {
+            *lowest = lowest.min(count);
+        }
+        Ok(())
+    };
+
     if bless {
+        (1..ROUNDS).try_for_each(|_| count_again(&mut counts))?;
         std::fs::write(&path, Baseline::render(&host, &counts)).context("write baseline")?;
         println!("instructions: wrote {} cases", counts.len());
-    } else {
-        let text = std::fs::read_to_string(&path).context("read baseline")?;
-        failures += compare(&Baseline::parse(&text)?, &host, &cases, &counts);
+        ensure!(check_ratios(&counts) == 0, "instructions: a ratio is too high");
+        return Ok(());
+    }
+
+    let baseline = Baseline::parse(&std::fs::read_to_string(&path).context("read baseline")?)?;
+    let check = |counts: &[Count]| check_ratios(counts) + compare(&baseline, &host, &cases, counts);
+    let mut failures = check(&counts);
+    for _ in 1..ROUNDS {
+        // A further round could only lower the counts.
+        if failures == 0 {
+            break;
+        }
+        count_again(&mut counts)?;
+        failures = check(&counts);
     }
     ensure!(failures == 0, "instructions: {failures} findings");
     Ok(())
