@@ -20,8 +20,7 @@ use baseline::{Baseline, Verdict};
 /// Pairs of cases, and the maximum allowed ratio between the counts of the first and the second
 /// case. These ratios do not depend on the compiler.
 const RATIOS: &[(&str, &str, f64)] = &[("get/old-revisions", "get/fresh", 1.05)];
-/// mimalloc chooses some pages at random, and a nearly full page adds up to 5 % to a small case. So
-/// the count of a case is the lowest of this many rounds.
+/// How often each case is counted.
 const ROUNDS: usize = 3;
 /// Pattern for the name of the only function in which callgrind counts instructions.
 const COUNTED: &str = "*counted_section*";
@@ -41,35 +40,16 @@ type Count = (String, f64);
 pub(crate) fn run(bless: bool) -> Result<()> {
     let binary = build()?;
     let cases = list(&binary)?;
+    let counts = count_all(&binary, &cases)?;
     let host = host()?;
     let path = crate::workspace().join("crates/testing/micro/instructions.txt");
-
-    let mut counts = count_all(&binary, &cases)?;
-    let count_again = |counts: &mut [Count]| -> Result<()> {
-        for ((_, lowest), (_, count)) in counts.iter_mut().zip(count_all(&binary, &cases)?) {
-            *lowest = lowest.min(count);
-        }
-        Ok(())
-    };
-
+    let mut failures = check_ratios(&counts);
     if bless {
-        (1..ROUNDS).try_for_each(|_| count_again(&mut counts))?;
         std::fs::write(&path, Baseline::render(&host, &counts)).context("write baseline")?;
         println!("instructions: wrote {} cases", counts.len());
-        ensure!(check_ratios(&counts) == 0, "instructions: a ratio is too high");
-        return Ok(());
-    }
-
-    let baseline = Baseline::parse(&std::fs::read_to_string(&path).context("read baseline")?)?;
-    let check = |counts: &[Count]| check_ratios(counts) + compare(&baseline, &host, &cases, counts);
-    let mut failures = check(&counts);
-    for _ in 1..ROUNDS {
-        // A further round could only lower the counts.
-        if failures == 0 {
-            break;
-        }
-        count_again(&mut counts)?;
-        failures = check(&counts);
+    } else {
+        let text = std::fs::read_to_string(&path).context("read baseline")?;
+        failures += compare(&Baseline::parse(&text)?, &host, &cases, &counts);
     }
     ensure!(failures == 0, "instructions: {failures} findings");
     Ok(())
@@ -175,7 +155,7 @@ fn count_all(binary: &Path, cases: &[Case]) -> Result<Vec<Count>> {
                 while let Some((at, case)) = Some(next.fetch_add(1, Ordering::Relaxed))
                     .and_then(|at| Some((at, cases.get(at)?)))
                 {
-                    let count = count(binary, case).map_err(|error| format!("{error:#}"));
+                    let count = lowest_count(binary, case).map_err(|error| format!("{error:#}"));
                     if let Ok(mut counts) = counts.lock() {
                         counts[at] = Some(count);
                     }
@@ -190,6 +170,14 @@ fn count_all(binary: &Path, cases: &[Case]) -> Result<Vec<Count>> {
         None => bail!("{} was not counted", case.name),
     });
     named.collect()
+}
+
+/// Counts a case [`ROUNDS`] times, and returns the lowest result.
+///
+/// The allocator makes some random choices, and an unlucky one adds up to 5 % to the count. That is
+/// more than the tolerance, so a single count could fail although the code has not changed.
+fn lowest_count(binary: &Path, case: &Case) -> Result<f64> {
+    (0..ROUNDS).try_fold(f64::INFINITY, |lowest, _| Ok(lowest.min(count(binary, case)?)))
 }
 
 /// Counts the instructions per unit of a case. The binary gets only the environment variables set
