@@ -280,7 +280,7 @@ pub enum ToDuties {
 /// A message to the step that archives entries.
 pub enum ToArchive {
     /// Only wakes the step: entries wait to be archived, a response to one of its queries has
-    /// arrived, or the leader has changed.
+    /// arrived, the leader has changed, or a competing history has appeared.
     Wake,
     /// This member has finished uploading another *base*, a full copy of the database.
     BaseWritten,

@@ -3,8 +3,9 @@
 //! The *archive* is a continuous backup in an object store, and the *writer* is the member that
 //! writes it. A *base* is a copy of the database's rows, and the *chain* is a base with the log
 //! entries after it. A *history* is the archived part of one log; its *rivals* are other histories
-//! that keep a restore from choosing it. A [`Mark`] says up to which time the archive has all
-//! acknowledged writes.
+//! that keep a restore from choosing it. In a *survey*, the writer lists the histories, and labels
+//! those that have its own log. A [`Mark`] says up to which time the archive has all acknowledged
+//! writes.
 //!
 //! Never:      carries data between `Archive` and `Bases`; they exchange messages.
 
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use archive::{BaseId, Break, HistoryId, Mark, StoreError};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::clock::{Clock, millis};
 use crate::options::archive::ArchivePace;
@@ -40,6 +41,21 @@ pub struct Archiving {
     status: Mutex<Status>,
     /// Locked after `status`, if both are needed.
     base_requests: Mutex<Vec<BaseRequest>>,
+    /// Changed only while `status` is locked.
+    surveys: watch::Sender<Surveys>,
+}
+
+/// Counts the requests for a survey, and how many of them have been served.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Surveys {
+    pub(crate) requested: u64,
+    pub(crate) served: u64,
+}
+
+impl Surveys {
+    pub(crate) fn is_due(self) -> bool {
+        self.served < self.requested
+    }
 }
 
 /// What the `Archive` and `Bases` steps have reported. No request to the object store is made while
@@ -63,6 +79,8 @@ struct Status {
     /// The other archived logs (*histories*) in the same store that keep a restore from choosing
     /// this member's history.
     rivals: Vec<HistoryId>,
+    /// The rivals that the log has last reported. It reports only those that outlast a survey.
+    logged_rivals: Vec<HistoryId>,
     stored_bytes: u64,
     /// The current error of each kind of [`Work`].
     errors: [Option<StoreError>; 3],
@@ -122,6 +140,9 @@ pub struct ChainReport {
     /// by its `ToArchive::BaseWritten` messages. A plain flag would not do: a report that still has
     /// the flag set could arrive just after the base was written, and cause a second base.
     pub(crate) bases_needed: u64,
+    /// The value of [`Surveys::requested`] when the writer began the survey in which it chose
+    /// `history`.
+    pub(crate) surveys_served: u64,
 }
 
 /// The kinds of work on the store, which fail and recover separately.
@@ -140,6 +161,7 @@ impl Archiving {
             queue: Queue::new(pace),
             status: Mutex::default(),
             base_requests: Mutex::default(),
+            surveys: watch::Sender::default(),
         }
     }
 
@@ -199,14 +221,28 @@ impl Archiving {
     /// and records any competing histories (*rivals*) in the status. Blocks while it reads the
     /// store.
     ///
+    /// Returns whether the result is final. If not, the caller should wake the `Archive` step, wait
+    /// for [`Self::surveyed`], and check again.
+    ///
     /// # Errors
     /// The store failed.
-    pub fn check_rivals(&self, store: &dyn archive::Store) -> Result<(), StoreError> {
+    pub fn check_rivals(&self, store: &dyn archive::Store) -> Result<bool, StoreError> {
         // There is no history while this member is not the writer, or has not chosen a history yet.
-        let Some(own) = self.status.lock().history else { return Ok(()) };
+        let Some(own) = self.status.lock().history else { return Ok(true) };
+
+        let served = self.surveys().served;
         let rivals = archive::rivals(store, own)?;
-        self.note_rivals(own, rivals);
-        Ok(())
+        Ok(self.note_rivals(own, served, rivals))
+    }
+
+    /// Waits until the writer has compared all known rivals with its log.
+    pub async fn surveyed(&self) {
+        // The wait cannot fail, because `self` has the sender.
+        drop(self.surveys.subscribe().wait_for(|surveys| !surveys.is_due()).await);
+    }
+
+    pub(crate) fn surveys(&self) -> Surveys {
+        *self.surveys.borrow()
     }
 
     /// Requests that a copy of the database (a *base snapshot*) be archived, with the current state
@@ -260,6 +296,7 @@ impl Archiving {
 
         // Dropping the senders closes the channels of the waiting clients.
         self.base_requests.lock().clear();
+        self.surveys.send_modify(|surveys| surveys.served = surveys.requested);
     }
 
     /// Records that a panic has stopped the steps `Archive` and `Bases`. Drops the queued entries,
@@ -301,6 +338,7 @@ impl Archiving {
         status.history = chain.history;
         status.base = chain.base;
         status.needs_base = bases_written < chain.bases_needed;
+        self.surveys.send_modify(|it| it.served = it.served.max(chain.surveys_served));
     }
 
     /// Records the newest state that can be restored from the archive. `asked_at` is the mark's
@@ -329,17 +367,39 @@ impl Archiving {
         status.safe = None;
     }
 
-    pub(crate) fn note_rivals(&self, history: HistoryId, rivals: Vec<HistoryId>) {
-        let mut status = self.status.lock();
-        // The search for rivals of `history` ran without the lock. If this member has switched to
-        // another history since then, the result is outdated and is ignored.
-        if status.history == Some(history) && status.rivals != rivals {
-            status.rivals = rivals;
+    /// Records the result of a search for the rivals of `history`, which began when
+    /// `surveys_served` requests for a survey had been served. Returns whether the result is final.
+    pub(crate) fn note_rivals(
+        &self,
+        history: HistoryId,
+        surveys_served: u64,
+        rivals: Vec<HistoryId>,
+    ) -> bool {
+        let status = &mut *self.status.lock();
+        // The search ran without the lock. If the writer has stored labels or switched to another
+        // history since then, the result is outdated.
+        if status.history != Some(history) || self.surveys().served != surveys_served {
+            return false;
+        }
+
+        // The previous writer's last upload can arrive after this member has begun its history. The
+        // two histories then compete, although they have the same log. A survey finds that out.
+        if rivals.iter().any(|rival| !status.rivals.contains(rival)) {
+            self.surveys.send_modify(|surveys| surveys.requested += 1);
+        }
+        status.rivals = rivals;
+        if self.surveys().is_due() {
+            return false;
+        }
+
+        if status.logged_rivals != status.rivals {
+            status.logged_rivals.clone_from(&status.rivals);
             match status.ambiguity() {
                 Some(message) => tracing::warn!("{message}"),
                 None => tracing::info!(%history, "a restore takes this cluster's history"),
             }
         }
+        true
     }
 
     /// Whether the last check found other archived logs that keep a restore from choosing this

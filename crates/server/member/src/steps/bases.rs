@@ -129,6 +129,9 @@ impl Bases {
                 self.requests.retain(|request| !request.is_closed());
                 self.requests.extend(self.shared.archiving.take_base_requests());
                 schedule.rivals.run(&self.shared.archiving, &self.options, self.shared.clock.now());
+                if self.shared.archiving.surveys().is_due() {
+                    host.send(Message::Archive(ToArchive::Wake));
+                }
 
                 // Under constant load, a new base may always be due. So expired objects are deleted
                 // first, or they might never be. A store may forbid deletes, though, so a failure

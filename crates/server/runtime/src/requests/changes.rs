@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use authors::{Authorship, Reader, Selection, Series};
-use member::message::{Message, ToBases};
+use member::message::{Message, ToArchive, ToBases};
 use member::requests::events::{self, Touched};
 use member::shared::history::OverlayHistory;
 use member::v2_watch::changes as v2_changes;
@@ -143,18 +143,29 @@ impl Handle {
     /// in time. If not, the status keeps the result of the last check.
     pub async fn refresh_archive_status(&self, timeout: Duration) -> bool {
         let Some(archive) = &self.options().archive else { return true };
-        let (store, shared) = (Arc::clone(&archive.store), Arc::clone(&self.inner().shared));
         let check = async {
-            let guard = Arc::clone(&self.inner().archive_check).lock_owned().await;
-            let (sender, result) = tokio::sync::oneshot::channel();
-            // Unlike a blocking task, a thread cannot delay the shutdown.
-            drop(std::thread::Builder::new().name("archive-status".to_owned()).spawn(move || {
-                let _guard = guard;
-                sender.send(shared.archiving.check_rivals(&*store))
-            }));
-            result.await
+            // A competing history may be the previous writer's, which the `Archive` step finds out.
+            while !self.check_rivals(Arc::clone(&archive.store)).await? {
+                self.send(Message::Archive(ToArchive::Wake));
+                self.inner().shared.archiving.surveyed().await;
+            }
+            Some(())
         };
-        matches!(tokio::time::timeout(timeout, check).await, Ok(Ok(Ok(()))))
+        tokio::time::timeout(timeout, check).await == Ok(Some(()))
+    }
+
+    /// Returns whether the result of the check is final, or `None` if the check has failed.
+    async fn check_rivals(&self, store: Arc<dyn archive::Store>) -> Option<bool> {
+        let shared = Arc::clone(&self.inner().shared);
+        let guard = Arc::clone(&self.inner().archive_check).lock_owned().await;
+        let (sender, result) = tokio::sync::oneshot::channel();
+
+        // Unlike a blocking task, a thread cannot delay the shutdown.
+        drop(std::thread::Builder::new().name("archive-status".to_owned()).spawn(move || {
+            let _guard = guard;
+            sender.send(shared.archiving.check_rivals(&*store))
+        }));
+        result.await.ok()?.ok()
     }
 
     /// Writes a base of this member's current state to the archive. It has no timeout.

@@ -32,13 +32,14 @@ impl Reporter {
         self.publish(ChainReport::default());
     }
 
-    pub(super) fn opened(&mut self, history: HistoryId, end: LogIndex) {
+    pub(super) fn opened(&mut self, history: HistoryId, end: LogIndex, surveys_served: u64) {
         self.appended(end, 0);
 
         // A base (a copy of the database) belongs to one history. So the base found earlier stays
         // in the report only if the writer continues the same history.
         let base = if self.chain.history == Some(history) { self.chain.base } else { None };
-        self.publish(ChainReport { history: Some(history), base, ..ChainReport::default() });
+        let history = Some(history);
+        self.publish(ChainReport { history, base, surveys_served, ..ChainReport::default() });
     }
 
     /// Reports that the writer cannot start on its chosen history, because storing the history's

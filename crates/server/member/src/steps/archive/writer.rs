@@ -8,7 +8,7 @@
 //! Surveying --> Choosing --> Labelling --> Appending
 //!     ^                                        |
 //!     '----------------------------------------'
-//!       a gap in the log, a break in the chain, another writer, or a long failure
+//!       a gap in the log, a break in the chain, another writer, a new rival, or a long failure
 //!
 //! The chain, while appending:  NeedsBase <--> Scanning <--> Intact   (a new base starts a scan)
 //!                              Refilling <-----'
@@ -39,6 +39,8 @@ pub(super) struct Writer {
     pub(super) chooser: Chooser,
     pub(super) reporter: Reporter,
     state: State,
+    /// How many surveys had been requested when the writer last listed the histories.
+    surveys_requested: u64,
 }
 
 enum State {
@@ -64,9 +66,8 @@ struct Open {
     /// How many bases this member had written when it last began to scan the store for a usable
     /// base and the entries after it. If it has written more since, it scans again.
     bases_written: u64,
-    /// Set only if this member began the history. Another member may have begun a second history at
-    /// the same time, so the writer lists the histories again once `survey_at` is reached.
-    survey_at: Option<Instant>,
+    /// Whether the history had no segment when the writer chose it.
+    is_new: bool,
     /// Whether entries that had vanished from the store were already uploaded a second time. If a
     /// later scan finds entries missing, a new base is written instead. The flag stays set until
     /// the writer lists the histories again.
@@ -109,6 +110,7 @@ impl Writer {
             chooser: Chooser::new(shared, options),
             reporter: Reporter::new(Arc::clone(&shared.archiving), Arc::clone(host)),
             state: State::Surveying,
+            surveys_requested: 0,
         }
     }
 
@@ -137,6 +139,7 @@ impl Writer {
             // archived at the time of the listing. Only a linearizable read after the listing
             // guarantees this. Each round begins with such a read, so start a new round.
             State::Surveying => {
+                self.surveys_requested = self.shared.archiving.surveys().requested;
                 self.state = State::Choosing(self.chooser.survey(store)?);
                 return Ok(Then::NewRound);
             }
@@ -154,7 +157,7 @@ impl Writer {
 
                 self.chooser.remember(choice.id);
                 self.chooser.own = Some((choice.id, choice.labels.clone()));
-                self.reporter.opened(choice.id, choice.end.index);
+                self.reporter.opened(choice.id, choice.end.index, self.surveys_requested);
                 let open =
                     Open::new(&self.shared, &self.options, choice, self.reporter.bases_written);
                 self.state = State::Appending(open.into());
@@ -186,6 +189,7 @@ impl Writer {
         match open.chain {
             _ if open.bases_written < self.reporter.bases_written => Some(now),
             ChainState::Scanning(_) | ChainState::Refilling => Some(now),
+            ChainState::Intact { .. } if open.is_survey_due(&self.shared) => Some(now),
             ChainState::Intact { check_at, .. } => Some(check_at),
             ChainState::NeedsBase => None,
         }
@@ -209,6 +213,7 @@ impl Writer {
                 ChainState::Scanning(Scan::new(open.appender.history, open.base_index_min, end));
         }
 
+        let is_survey_due = open.is_survey_due(&self.shared);
         match &mut open.chain {
             ChainState::Scanning(scan) => match scan.step(store)? {
                 Scanned::Pending => {}
@@ -237,9 +242,6 @@ impl Writer {
                     // If the current directory of segments has more segments than this member knows
                     // of, another member is writing to the same history.
                     let has_other_writer = group_len > open.appender.group_len;
-                    // When the writer lists the histories again, it recognises its own history by
-                    // the last segment. So the listing must wait until there is a segment.
-                    let is_survey_due = group_len > 0 && open.survey_at.is_some_and(|at| at <= now);
                     if has_other_writer || is_survey_due {
                         return Ok(self.start_over());
                     }
@@ -270,15 +272,21 @@ impl Open {
 
         let appender = Appender::new(&shared.archiving, options, choice);
         let scan = Scan::new(choice.id, base_index_min, (choice.end.index, appender.group));
-        let is_new = choice.tail.last.is_none();
         Self {
             appender,
             chain: ChainState::Scanning(scan),
             base_index_min,
             has_refilled: false,
             bases_written,
-            survey_at: is_new.then(|| shared.clock.now() + options.pace.poll_interval),
+            is_new: choice.tail.last.is_none(),
         }
+    }
+
+    /// Whether a history has appeared that competes with this one, and may have the same log.
+    fn is_survey_due(&self, shared: &ArchiveHandles) -> bool {
+        // When the writer lists the histories again, it recognises its own history by the last
+        // segment. So the listing must wait until there is a segment.
+        self.appender.group_len > 0 && shared.archiving.surveys().is_due()
     }
 
     fn claim_safe(&self, shared: &ArchiveHandles, goal: &Goal) {
@@ -317,7 +325,7 @@ impl Open {
         // Two kinds of history are expected to have no usable base at first: a new history, and an
         // encrypted history from etch 0.3, whose old bases have unknown keys. For them, the lack of
         // a base is not reported as a failure.
-        let is_first = self.survey_at.is_some() || self.base_index_min > LogIndex(0);
+        let is_first = self.is_new || self.base_index_min > LogIndex(0);
         let is_expected = why == Break::NoBase && is_first && !reporter.has_base();
         if !is_expected {
             reporter.broken(why);

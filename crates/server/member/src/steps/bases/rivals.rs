@@ -22,17 +22,29 @@ pub(super) struct RivalCheck {
     /// When a history last came or went, a base was written, or a rival was seen.
     changed_at: Instant,
     compared_at: Instant,
+    /// How many requests for a survey the writer had served when the last check began.
+    surveys_served: u64,
 }
 
 impl RivalCheck {
     /// Returns a check that is due at once.
     pub(super) fn new(own: HistoryId, now: Instant) -> Self {
-        Self { own, due: now, listed: Vec::new(), changed_at: now, compared_at: now }
+        Self {
+            own,
+            due: now,
+            listed: Vec::new(),
+            changed_at: now,
+            compared_at: now,
+            surveys_served: 0,
+        }
     }
 
     /// If a check is due, looks for rival histories and records the result in the archive's status.
     pub(super) fn run(&mut self, archiving: &Archiving, options: &ArchiveOptions, now: Instant) {
-        if self.due <= now {
+        // A survey may have shown that a rival has this member's log.
+        let served = archiving.surveys().served;
+        if self.due <= now || self.surveys_served < served {
+            self.surveys_served = served;
             let error = self.compare(archiving, options, now).err();
             let interval =
                 if error.is_some() { options.pace.backoff } else { options.pace.idle_interval() };
@@ -60,7 +72,7 @@ impl RivalCheck {
         if has_changed_recently || is_outdated {
             let rivals =
                 if self.listed.len() > 1 { archive::rivals(store, self.own)? } else { Vec::new() };
-            archiving.note_rivals(self.own, rivals);
+            archiving.note_rivals(self.own, self.surveys_served, rivals);
             self.compared_at = now;
         }
         Ok(())

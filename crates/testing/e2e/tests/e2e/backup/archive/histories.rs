@@ -30,6 +30,20 @@ fn a_wiped_member_neither_hides_nor_deletes_archived_data() {
 }
 
 #[test]
+fn a_late_upload_of_the_previous_writer_does_not_compete() {
+    let mut site = site("histories-late");
+    // The next writer knows nothing of the first history, whose objects are still on their way.
+    let _ = site.cluster.member_mut(0).terminate();
+    site.ok("mv $dir/$first late && rm ../m0.etcd/member/wal/archive-history.tmp");
+    site.cluster.member_mut(0).restart();
+    site.wait_archived();
+
+    site.ok("mv late $dir/$first");
+    site.ok("etcdctl archive status");
+    assert_eq!(site.ok("etcdctl get /k --from $ARCHIVE"), "/k\nreal\n");
+}
+
+#[test]
 fn a_test_restore_is_not_confused_with_the_real_cluster() {
     let mut site = site("histories-drill");
     site.ok("restore && etcdutl snapshot restore last.db --data-dir ../drill.etcd");
