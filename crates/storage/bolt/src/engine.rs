@@ -565,10 +565,10 @@ impl Bolt {
             assert!(end <= limit, "a write ends at {end}, after the database's end at {limit}");
             assert!(end <= self.file_bytes, "a write ends at {end}, after the file's end");
 
-            // The cache of branch pages may still hold the old contents of the pages that are about
-            // to be overwritten.
+            // The cache may still describe the old contents of the pages that are about to be
+            // overwritten.
             let page_bytes = self.store.page_size as u64;
-            self.store.branches.forget(offset / page_bytes..end / page_bytes);
+            self.store.cache.write().forget(offset / page_bytes..end / page_bytes);
             self.store.io(self.store.file.write_at(offset, &self.chunk))?;
             self.chunk.clear();
         }

@@ -112,7 +112,7 @@ impl Bolt {
         }
 
         bytes.fill(0);
-        self.store.branches.forget(first..first + count);
+        self.store.cache.write().forget(first..first + count);
         self.store.io(self.store.file.write_at(self.store.offset(first), &bytes))
     }
 }

@@ -11,10 +11,11 @@
 //! Reading order: `page`, `checksum` and `meta` (byte layout), `node` (items in memory), `store`
 //! (file access), `walk` (validation), `freeset` and `space` (free pages), `merge` (applies a
 //! sorted batch to a tree), `engine` (commit), `shrink`, `pack`, `erase` and `defragment` (giving
-//! space back), `view`, `lookup`, `unlocked`, `bulk`.
+//! space back), `view`, `lookup` (with `cache` and `outline`), `unlocked`, `bulk`.
 
 mod batch;
 pub mod bulk;
+mod cache;
 mod check;
 mod checksum;
 mod create;
@@ -27,6 +28,7 @@ mod lookup;
 mod merge;
 mod meta;
 mod node;
+mod outline;
 mod pack;
 mod page;
 mod pageset;

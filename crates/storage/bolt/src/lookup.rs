@@ -1,29 +1,20 @@
 //! Finds single rows with about one read each.
 //!
-//! Owns:       the cache of branch pages; the position of one series of lookups.
-//! Uses:       `store`, `page`.
-//! Never:      caches leaves, because the system's page cache does that and can give its memory
-//!             back.
-//! Invariants: a cached page equals the page in the file. The engine removes a page from the cache
-//!             before it writes it, and no view can reach the page at that time.
+//! Owns:       the position of one series of lookups.
+//! Uses:       `cache`, `outline`, `store`, `page`.
+//! Never:      returns a row that a checksum covers without verifying it.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use parking_lot::RwLock;
 
 use crate::error::BoltError;
+use crate::outline::Outline;
 use crate::page::{DEPTH_MAX, Header, Kind, Page, PageError, PageId};
 use crate::store::{FIRST_PAGE, ReadAhead, Store, find_in_leaf};
 
-/// The cache of branch pages is emptied when it reaches this size in bytes. The size is enough for
-/// all branches of a database of about 1 GB. In a larger database, most lookups have to read the
-/// branch just above the leaf from the file too.
-const CACHE_BYTES_MAX: usize = 8 << 20;
 /// A leaf's length is unknown until its header is read. So the first read fetches as many pages as
 /// the previously read leaf had, but at most this many.
 const GUESSED_PAGES_MAX: u64 = 4;
@@ -31,52 +22,29 @@ const GUESSED_PAGES_MAX: u64 = 4;
 /// because copying them takes too long even from the system's page cache.
 const NONBLOCKING_BYTES_MAX: usize = 128 << 10;
 
-/// The cache of branch pages, and a hint for the length of leaves. All views of one file share it
-/// for their lookups.
-#[derive(Default)]
-pub(crate) struct Branches {
-    cache: RwLock<Cache>,
-    /// The number of pages in the leaf that was read last.
-    leaf_pages: AtomicU64,
-}
-
-#[derive(Default)]
-struct Cache {
-    pages: BTreeMap<PageId, Page>,
-    bytes: usize,
-}
-
 /// Remembers the last leaf that a series of lookups has read, so that lookups of neighbouring keys
 /// share one read. All lookups of the series must be in the same bucket of the same view.
 #[derive(Debug, Default)]
 pub struct Cursor {
     is_nonblocking: bool,
-    last_leaf: Option<Page>,
+    last_leaf: Option<Leaf>,
+    /// The last read from a leaf with an outline, which may have the next rows too.
+    ahead: ReadAhead,
+    /// The leaf and the index of the row after the one that was last read through an outline.
+    /// `None` if that was the last row of its leaf.
+    next_row: Option<(PageId, usize)>,
+    /// How many lookups in a row have asked for the next row.
+    streak: usize,
 }
 
-impl Branches {
-    /// Removes pages from the cache. The engine calls this method before it overwrites them.
-    pub(crate) fn forget(&self, pages: Range<PageId>) {
-        let cache = &mut *self.cache.write();
-        while let Some((&id, _)) = cache.pages.range(pages.clone()).next() {
-            cache.bytes -= cache.pages.remove(&id).map_or(0, |page| page.bytes().len());
-        }
-    }
-
-    fn insert(&self, page: Page) {
-        let cache = &mut *self.cache.write();
-        if cache.bytes >= CACHE_BYTES_MAX {
-            *cache = Cache::default();
-        }
-
-        // Two lookups may have read the same branch at the same time. If the branch is already
-        // cached, its size must not be counted twice.
-        cache.bytes += page.bytes().len();
-        if let Some(same) = cache.pages.insert(page.header.id, page) {
-            cache.bytes -= same.bytes().len();
-        }
-    }
+#[derive(Debug)]
+enum Leaf {
+    Whole(Page),
+    Outlined(PageId, Outline),
 }
+
+/// The flags and the value of an item.
+type Item = (u32, Bytes);
 
 impl Cursor {
     /// Returns a cursor whose lookups fail with an I/O error of the kind `WouldBlock` where they
@@ -84,27 +52,39 @@ impl Cursor {
     /// the list of buckets, which a view reads at its first use, and for which it may wait.
     #[must_use]
     pub fn nonblocking() -> Self {
-        Self { is_nonblocking: true, last_leaf: None }
+        Self { is_nonblocking: true, ..Self::default() }
     }
 
-    /// Finds the item with `key` in the tree at page `root`, and returns its flags and value.
-    /// Unlike [`Store::find`], it uses the cache of branch pages and the last leaf that was read.
+    /// Finds the item with `key` in the tree at page `root`. Unlike [`Store::find`], it uses the
+    /// cache and the last leaf that was read.
     pub(crate) fn find(
         &mut self,
         store: &Store,
         root: PageId,
         limit: PageId,
         key: &[u8],
-    ) -> Result<Option<(u32, Bytes)>, BoltError> {
-        let leaf = match self.last_leaf.take().filter(|leaf| spans(leaf, key)) {
+    ) -> Result<Option<Item>, BoltError> {
+        let leaf = match self.last_leaf.take().filter(|leaf| leaf.suits(key)) {
             Some(leaf) => leaf,
             None => self.descend(store, root, limit, key)?,
         };
 
-        let found =
-            find_in_leaf(&leaf, key).map_err(|error| store.corrupt_page(leaf.header.id, error));
+        let found = match &leaf {
+            Leaf::Whole(page) => find_in_leaf(page, key)
+                .map_err(|error| store.corrupt_page(page.header.id, error))?,
+            Leaf::Outlined(id, outline) => match outline.search(key) {
+                None => None,
+                Some(index) => match self.read_row(store, (*id, outline), index, key)? {
+                    Some(value) => Some((0, value)),
+                    // The row has another key with the same hash, or is corrupt. A lookup that
+                    // reads whole pages tells which.
+                    None if self.is_nonblocking => return would_block(store),
+                    None => store.find(root, limit, key)?,
+                },
+            },
+        };
         self.last_leaf = Some(leaf);
-        found
+        Ok(found)
     }
 
     /// Returns the only leaf that can contain `key`.
@@ -114,29 +94,63 @@ impl Cursor {
         root: PageId,
         limit: PageId,
         key: &[u8],
-    ) -> Result<Page, BoltError> {
+    ) -> Result<Leaf, BoltError> {
         let mut id = root;
         for _level in 0..DEPTH_MAX {
             let corrupt = |error| store.corrupt_page(id, error);
-            let cached =
-                store.branches.cache.read().pages.get(&id).map(|branch| child_for(branch, key));
-            if let Some(child) = cached {
-                id = child.map_err(corrupt)?;
+            let cache = store.cache.read();
+            if let Some(branch) = cache.branch(id) {
+                id = child_for(branch, key).map_err(corrupt)?;
                 continue;
             }
+            if let Some(outline) = cache.outline(id) {
+                return Ok(Leaf::Outlined(id, outline.clone()));
+            }
+            drop(cache);
 
             let page = self.read(store, id, limit)?;
             if page.kind == Kind::Leaf {
-                store.branches.leaf_pages.store(page.run_len(), Ordering::Relaxed);
-                return Ok(page);
+                store.leaf_pages.store(page.run_len(), Ordering::Relaxed);
+                if let Some(outline) = Outline::of(&page) {
+                    store.cache.write().add_outline(id, outline);
+                }
+                return Ok(Leaf::Whole(page));
             }
 
             // The page may be a part of a longer buffer, which the cache must not keep alive.
             let copy = Page::parse(Bytes::copy_from_slice(page.bytes())).map_err(corrupt)?;
-            store.branches.insert(copy);
+            store.cache.write().add_branch(copy);
             id = child_for(&page, key).map_err(corrupt)?;
         }
         Err(store.too_deep(id))
+    }
+
+    /// Returns the value of the row `index` of a leaf, if the row is intact and has `key`.
+    fn read_row(
+        &mut self,
+        store: &Store,
+        (id, outline): (PageId, &Outline),
+        index: usize,
+        key: &[u8],
+    ) -> Result<Option<Bytes>, BoltError> {
+        let is_next = self.next_row.map_or(index == 0, |next| next == (id, index));
+        self.streak = if is_next { self.streak + 1 } else { 0 };
+        self.next_row = (index + 1 < outline.count()).then_some((id, index + 1));
+
+        let span = outline.span(index..index + 1);
+        let offset = store.offset(id) + span.start as u64;
+        let row = match self.ahead.slice(offset, span.len()) {
+            Some(row) => row,
+            None => {
+                // A read for each row would be slow for keys that were written in their order. So
+                // the longer the lookups have followed the file, the more rows are read at once.
+                let end = outline.count().min(index + 1 + self.streak);
+                let rows = self.read_bytes(store, offset, outline.span(index..end).len())?;
+                self.ahead = ReadAhead::of(offset, rows.clone());
+                rows.slice(..span.len())
+            }
+        };
+        Ok(outline.verify(index, key, &row).then(|| row.slice(key.len()..)))
     }
 
     /// Reads a page with its overflow pages. The number of overflow pages is unknown until the
@@ -149,7 +163,7 @@ impl Cursor {
         }
 
         let available = limit - id;
-        let guess = store.branches.leaf_pages.load(Ordering::Relaxed).clamp(1, GUESSED_PAGES_MAX);
+        let guess = store.leaf_pages.load(Ordering::Relaxed).clamp(1, GUESSED_PAGES_MAX);
         let mut bytes = self.read_pages(store, id, guess.min(available))?;
 
         // A header that claims more pages than are available is corrupt. `page_buffered` reports
@@ -162,19 +176,36 @@ impl Cursor {
     }
 
     fn read_pages(&self, store: &Store, id: PageId, count: u64) -> Result<Bytes, BoltError> {
-        let len = store.bytes_of(count)?;
+        self.read_bytes(store, store.offset(id), store.bytes_of(count)?)
+    }
+
+    fn read_bytes(&self, store: &Store, offset: u64, len: usize) -> Result<Bytes, BoltError> {
         if !self.is_nonblocking {
-            return Ok(store.read(id, len)?.into());
+            return Ok(store.read_at(offset, len)?.into());
         }
 
         if len <= NONBLOCKING_BYTES_MAX {
             let mut bytes = vec![0; len];
-            if store.file.read_cached_at(store.offset(id), &mut bytes) == len {
+            if store.file.read_cached_at(offset, &mut bytes) == len {
                 return Ok(bytes.into());
             }
         }
-        store.io(Err(io::ErrorKind::WouldBlock.into()))
+        would_block(store)
     }
+}
+
+impl Leaf {
+    /// Whether a lookup of `key` can begin in this leaf, instead of at the root.
+    fn suits(&self, key: &[u8]) -> bool {
+        match self {
+            Self::Whole(page) => spans(page, key),
+            Self::Outlined(_, outline) => outline.search(key).is_some(),
+        }
+    }
+}
+
+fn would_block<T>(store: &Store) -> Result<T, BoltError> {
+    store.io(Err(io::ErrorKind::WouldBlock.into()))
 }
 
 fn child_for(branch: &Page, key: &[u8]) -> Result<PageId, PageError> {

@@ -226,6 +226,12 @@ impl Page {
         Ok((flags, EntryOffsets { key, value }))
     }
 
+    /// Returns the position of an element's key in the page. Its value follows the key.
+    pub(crate) fn position(&self, index: usize) -> Result<usize, PageError> {
+        let (_, span) = self.span(index)?;
+        Ok(span.key.start)
+    }
+
     /// Returns the key of an element in a leaf or branch.
     pub(crate) fn key(&self, index: usize) -> Result<&[u8], PageError> {
         let (_, span) = self.span(index)?;

@@ -12,14 +12,15 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use disk::BlockFile;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
+use crate::cache::Cache;
 use crate::checksum;
 use crate::error::BoltError;
-use crate::lookup::Branches;
 use crate::page::{
     COUNT_AT, DEPTH_MAX, FLAG_FREELIST, FLAGS_AT, HEADER_BYTES, Header, Kind, OVERFLOW_AT, Page,
     PageError, PageId,
@@ -57,7 +58,9 @@ pub(crate) struct Store {
     /// Whether pages are read from the device even if the system has them in memory.
     bypasses_cache: bool,
     pins: Mutex<Pins>,
-    pub(crate) branches: Branches,
+    pub(crate) cache: RwLock<Cache>,
+    /// The number of pages in the leaf that a lookup has read last.
+    pub(crate) leaf_pages: AtomicU64,
 }
 
 impl Store {
@@ -69,7 +72,8 @@ impl Store {
             page_size,
             bypasses_cache: false,
             pins: Mutex::default(),
-            branches: Branches::default(),
+            cache: RwLock::default(),
+            leaf_pages: AtomicU64::new(0),
         }
     }
 
@@ -118,7 +122,11 @@ impl Store {
 
     /// Reads `len` bytes from the start of a page, without checking their content.
     pub(crate) fn read(&self, page: PageId, len: usize) -> Result<Vec<u8>, BoltError> {
-        let offset = self.offset(page);
+        self.read_at(self.offset(page), len)
+    }
+
+    /// Like [`Store::read`], from any position in the file.
+    pub(crate) fn read_at(&self, offset: u64, len: usize) -> Result<Vec<u8>, BoltError> {
         let mut bytes = vec![0; len];
         if self.bypasses_cache {
             self.file.drop_cache(offset, len as u64);
@@ -290,7 +298,7 @@ impl Store {
 /// A buffer with several children of a branch, which were read with one system call because they
 /// are close together in the file. The buffer also contains the unrelated pages between those
 /// children. Those pages may be outdated and are ignored.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct ReadAhead {
     offset: u64,
     bytes: Bytes,
@@ -305,7 +313,8 @@ impl ReadAhead {
         ReadAhead { offset, bytes, pages: 0 }
     }
 
-    fn slice(&self, offset: u64, len: usize) -> Option<Bytes> {
+    /// Returns these bytes of the file, if the buffer has all of them.
+    pub(crate) fn slice(&self, offset: u64, len: usize) -> Option<Bytes> {
         let start = usize::try_from(offset.checked_sub(self.offset)?).ok()?;
         let end = start.checked_add(len)?;
         (end <= self.bytes.len()).then(|| self.bytes.slice(start..end))

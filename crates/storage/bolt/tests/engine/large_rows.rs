@@ -1,7 +1,8 @@
-//! The space and the writes that rows of about a page need.
+//! The space, the writes and the reads that rows of about a page need.
 
-use bolt::{Bolt, SortedBatch};
+use bolt::{Bolt, BoltError, Cursor, SortedBatch};
 use bytes::Bytes;
+use disk::OpenMode;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use simdisk::SimDisk;
@@ -34,6 +35,49 @@ fn large_rows_need_little_padding_and_deletes_do_not_increase_usage() {
         let before = bolt.sizes().in_use_bytes;
         commit(&mut bolt, (0..1000).step_by(7).map(|number| (number, None)));
         assert!(bolt.sizes().in_use_bytes <= before, "{row_bytes}");
+    }
+}
+
+#[test]
+fn lookups_in_shared_leaves_find_the_rows_of_each_commit_in_any_order() {
+    let (sim, mut rng) = (SimDisk::new(1), StdRng::seed_from_u64(1));
+    let mut bolt = open_default(&sim);
+    let mut sizes = std::collections::BTreeMap::new();
+    for _commit in 0..20 {
+        let change = |rng: &mut StdRng| rng.random_bool(0.8).then(|| rng.random_range(2050..2300));
+        let changes: std::collections::BTreeMap<u64, _> =
+            (0..500).map(|_| (rng.random::<u64>() >> 52 << 20, change(&mut rng))).collect();
+        commit(&mut bolt, changes.clone());
+        sizes.extend(changes);
+
+        let (view, mut cursor) = (bolt.view(), Cursor::default());
+        let scattered = (0..5000).map(|_| rng.random::<u64>() >> 52 << 20);
+        for number in sizes.keys().copied().chain(scattered) {
+            let found = view.get_with(b"key", &number.to_be_bytes(), &mut cursor).unwrap();
+            let expected = sizes.get(&number).copied().flatten();
+            assert_eq!(found.map(|value| value.len()), expected, "{number}");
+        }
+    }
+}
+
+#[test]
+fn corruption_of_a_row_is_detected_also_if_only_that_row_is_read() {
+    let sim = SimDisk::new(1);
+    let mut bolt = open_default(&sim);
+    commit(&mut bolt, (0..100).map(|number| (number, Some(2100))));
+    let view = bolt.view();
+    let get = |number: u64| view.get(b"key", &number.to_be_bytes());
+    (0..100).for_each(|number| assert!(get(number).unwrap().is_some()));
+
+    let row = [&50_u64.to_be_bytes()[..], &[7; 2100]].concat();
+    let bytes = &sim.snapshot_files()[db_path()];
+    let start = bytes.windows(row.len()).position(|window| window == row).unwrap();
+    let file = sim.disk().open(db_path(), OpenMode::CreateOrOpen).unwrap();
+    for at in [start, start + 8, start + row.len() - 1] {
+        file.write_at(at as u64, &[bytes[at] ^ 1]).unwrap();
+        assert!(matches!(get(50), Err(BoltError::Corrupt { .. })), "byte {}", at - start);
+        assert!(get(51).unwrap().is_some());
+        file.write_at(at as u64, &[bytes[at]]).unwrap();
     }
 }
 

@@ -63,6 +63,28 @@ fn a_list_reads_each_page_once_and_no_value_for_old_keys() {
 }
 
 #[test]
+fn a_page_of_scattered_values_reads_little_more_than_these_values() {
+    const KEYS: usize = 3000;
+    const VALUE_BYTES: usize = 2048;
+    const PAGE_KEYS: usize = 100;
+    let sandbox = Sandbox::new("scattered-reads");
+    let mut etcd = start(&sandbox);
+    fill(&etcd.connect(), KEYS, VALUE_BYTES);
+    etcd.terminate();
+    etcd.restart();
+
+    // The first list finds out where the rows are.
+    let client = etcd.connect();
+    let page = RangeRequest { limit: PAGE_KEYS.try_into().expect("a limit"), ..with_prefix("k/") };
+    let first = client.range(&page).expect("a page");
+
+    let before = io_counter(&etcd, "rchar");
+    assert_eq!(client.range(&page).expect("a page").kvs, first.kvs);
+    let read_bytes = io_counter(&etcd, "rchar") - before;
+    assert!(read_bytes < 2 * PAGE_KEYS * VALUE_BYTES, "{read_bytes} bytes");
+}
+
+#[test]
 fn watchers_of_quiet_keys_resume_across_a_large_delete_without_reading_its_values() {
     const KEYS: usize = 20_000;
     const WATCHERS: usize = 500;
