@@ -10,6 +10,9 @@ use runtime::{Handle, MemoryBudget, StoreLimits};
 /// By default, values may use the memory limit divided by this number. The rest is for the index,
 /// the log, requests and the page cache, from which further values are read.
 const VALUES_SHARE: u64 = 4;
+/// The most that values use by default. The page cache serves further ones almost as fast, and the
+/// system can take its memory back.
+const VALUES_DEFAULT_BYTES_MAX: u64 = 256 << 20;
 /// The memory that is assumed if no limit can be read.
 const UNKNOWN_BYTES: u64 = 4 << 30;
 /// How often the limit is read again. Nothing reports a change.
@@ -40,8 +43,9 @@ impl Memory {
 
     /// Returns the memory for current values.
     pub(crate) fn value_bytes(self) -> usize {
+        let share = self.limit_bytes.min(self.soft_bytes) / VALUES_SHARE;
         let bytes = match self.value_flag {
-            0 => self.limit_bytes.min(self.soft_bytes) / VALUES_SHARE,
+            0 => share.min(VALUES_DEFAULT_BYTES_MAX),
             bytes => bytes,
         };
         usize::try_from(bytes).unwrap_or(usize::MAX)

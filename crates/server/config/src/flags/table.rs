@@ -153,7 +153,7 @@ flags! {
     pub memory_limit_bytes: u64 = "0", Member;
 
     /// Memory for current v3 keys and values, in bytes. Further values are read from the database.
-    /// 0 is a quarter of the memory limit, or of GOMEMLIMIT if that is lower.
+    /// 0 is a quarter of the memory limit, or of GOMEMLIMIT if that is lower, and at most 256 MiB.
     pub value_memory_bytes: u64 = "0", Storage;
     /// Number of v2 events kept for requests with waitIndex (at least 1000, the number that etcd
     /// keeps).

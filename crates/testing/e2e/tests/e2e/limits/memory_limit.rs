@@ -42,7 +42,7 @@ fn a_member_follows_the_high_limit_of_its_control_group_when_that_is_raised() {
         fill(&etcd);
         assert_eq!(list(&etcd), Err("etcdserver: too many requests".to_owned()));
 
-        set_high(1024);
+        set_high(2048);
         eventually("the new limit", TIMEOUT, || (value_limit(&etcd) == 256 * MIB).then_some(()));
         assert_eq!(list(&etcd), Ok(KEYS));
 
