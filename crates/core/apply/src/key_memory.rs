@@ -10,6 +10,7 @@ use bytes::Bytes;
 use proto::etcdserverpb::TxnRequest;
 use proto::v2_request::V2Request;
 
+use crate::contract::Settings;
 use crate::large_delete::add_put_keys;
 use crate::machine::Machine;
 
@@ -18,6 +19,9 @@ const LEASE_BYTES: usize = 400;
 /// While a snapshot is installed, the v2 tree exists as the old tree, as the snapshot's JSON, as the
 /// tree from that JSON, and as the tree from the database.
 const V2_COPIES: usize = 4;
+/// The newest v2 events may take 1/32 of the keys' memory. A snapshot has them too, so they have as
+/// many copies as the tree.
+const RECENT_V2_DIVISOR: usize = 32;
 
 /// What a write may add to the memory of the keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,18 +61,19 @@ impl Addition {
     }
 }
 
+/// Returns the limit for the v2 events in memory. No client can delete events, so they give way
+/// like v3 values instead of counting as keys. Watchers find the others in the database.
+pub(crate) fn recent_v2_bytes_max(settings: &Settings) -> usize {
+    settings.store.total_bytes / RECENT_V2_DIVISOR
+}
+
 impl Machine {
     /// Estimates the memory that only deletes and compactions can free: the v3 keys with their
     /// revisions, the leases, and the v2 tree. v3 values do not count, because they give way.
     #[must_use]
     pub fn key_bytes(&self) -> usize {
-        // A snapshot also has the newest v2 events. Nothing removes them on request, so they count
-        // only up to the size of the tree. Otherwise no delete could make room.
-        let tree_bytes = self.v2.tree_bytes();
-        let v2_bytes = tree_bytes + self.v2.history().value_bytes().min(tree_bytes);
-
         let leases = self.leases().ids().len();
-        self.kv.index_bytes() + leases * LEASE_BYTES + v2_bytes * V2_COPIES
+        self.kv.index_bytes() + leases * LEASE_BYTES + self.v2.tree_bytes() * V2_COPIES
     }
 
     /// Whether a write may create a key that does not exist now.

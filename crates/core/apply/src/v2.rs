@@ -23,10 +23,11 @@ use proto::raftpb::Entry;
 use proto::v2_request::V2Request;
 use types::{Bucket, ClusterId, LogIndex, Op, V2Code, V2Error};
 use v2store::event_rows::{self, row_key};
-use v2store::{Event, EventLog, Lifetime, RowChange, SavedHistory, Store, event_log, history};
+use v2store::{Event, EventLog, History, Lifetime, RowChange, Stats, Store, event_log, history};
 
 use crate::cluster::Stage;
 use crate::contract::{Applied, FatalError, Reply, Restored, Settings, SnapshotBase, Source};
+use crate::key_memory::recent_v2_bytes_max;
 use crate::machine::{Machine, Position, bad_entry};
 use crate::position::{V2_POSITION, V2Position, bad_row};
 use crate::restore::{V2_ROWS_DIFFER, visit_rows};
@@ -82,6 +83,7 @@ impl Machine {
             let outcome = self.v2.apply(request);
             let result = add_results(outcome, &mut self.v2_events, applied);
             applied.reply = Some(Reply::V2(result.map(Box::new).map_err(Box::new)));
+            self.v2.trim_history(recent_v2_bytes_max(&self.settings));
         }
         Ok(())
     }
@@ -192,8 +194,8 @@ pub(crate) fn restore_stored_tree(
     }
 
     Ok(Some(match stored_history {
-        Some((events, past, newest)) => {
-            StoredTree { tree: tree.with_history(newest, past), events }
+        Some((events, stats, newest)) => {
+            StoredTree { tree: tree.with_history(newest, stats), events }
         }
         None => start_history(source, settings, tree.without_history(), restored)?,
     }))
@@ -227,8 +229,8 @@ fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, Fata
 }
 
 /// The v2 event history as read from the database: the range of stored events, the saved operation
-/// counters and ring buffer position, and the newest events, which are kept in memory.
-type StoredHistory = (EventLog, SavedHistory, Vec<Arc<Event>>);
+/// counters, and the newest events, which are kept in memory.
+type StoredHistory = (EventLog, Stats, History);
 
 /// Reads the v2 event history from the database. Returns `None` if the history does not end at
 /// `index` (the current index of the v2 tree), if a row that is needed is missing or malformed, or
@@ -250,9 +252,9 @@ fn restore_history(
     // Only the newest events are kept in memory. Their rows must be consecutive, so the scan stops
     // at the first row that is missing or malformed.
     let oldest = log.first().max((index + 1).saturating_sub(history::CAPACITY as u64));
-    let mut newest = Vec::with_capacity(history::CAPACITY);
+    let mut newest = History::resumed(past.front, index);
+    let mut next = oldest;
     source.scan(Bucket::V2Events, &row_key(oldest), &mut |key, row| {
-        let next = oldest + newest.len() as u64;
         let is_expected = next <= index && *key == row_key(next);
         if !is_expected {
             return ControlFlow::Break(());
@@ -260,11 +262,13 @@ fn restore_history(
 
         let Some(event) = event_rows::decode(next, row) else { return ControlFlow::Break(()) };
         newest.push(Arc::new(event));
+        newest.trim(recent_v2_bytes_max(settings));
+        next += 1;
         ControlFlow::Continue(())
     })?;
 
-    let is_whole = oldest + newest.len() as u64 == index + 1;
-    Ok(is_whole.then_some((log, past, newest)))
+    let is_whole = next == index + 1;
+    Ok(is_whole.then_some((log, past.stats, newest)))
 }
 
 /// Adds writes to `restored` that replace the stored v2 tree, which cannot be trusted, with `tree`.

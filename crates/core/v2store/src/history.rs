@@ -1,4 +1,5 @@
-//! The newest 1000 events of the store, which `.snap` files hold, in a ring buffer like etcd's.
+//! The newest 1000 events of the store, which `.snap` files hold, in a ring buffer like etcd's. If
+//! they are large, it has fewer.
 //!
 //! Owns:       [`History`].
 //! Uses:       `event`.
@@ -27,7 +28,7 @@ pub struct History {
     front: usize,
     start_index: u64,
     last_index: u64,
-    value_bytes: usize,
+    bytes: usize,
 }
 
 impl History {
@@ -41,29 +42,36 @@ impl History {
         Self { start_index, last_index: index, ..Self::default() }
     }
 
-    /// Restores a history from a snapshot. Of more than [`CAPACITY`] events, the oldest are
-    /// dropped.
+    /// Begins to restore the history of a store at `index`. The first event that is pushed takes
+    /// the slot `front`.
     #[must_use]
-    pub(crate) fn restored(events: Vec<Arc<Event>>, front: usize, index: u64) -> Self {
-        let mut history = Self::empty_at(index);
-        history.front = front % CAPACITY;
-        for event in events {
-            history.push(event);
-        }
-        history
+    pub fn resumed(front: usize, index: u64) -> Self {
+        Self { front: front % CAPACITY, ..Self::empty_at(index) }
     }
 
-    /// Adds an event.
-    pub(crate) fn push(&mut self, event: Arc<Event>) {
+    /// Adds an event, which must be newer than the others.
+    pub fn push(&mut self, event: Arc<Event>) {
+        self.last_index = event.node.modified_index;
+        self.bytes += bytes(&event);
         if self.events.len() == CAPACITY {
-            self.value_bytes -= self.events.pop_front().map_or(0, |oldest| value_bytes(&oldest));
-            self.front = (self.front + 1) % CAPACITY;
+            self.drop_oldest();
         }
 
-        self.last_index = event.node.modified_index;
-        self.value_bytes += value_bytes(&event);
         self.events.push_back(event);
         self.start_index = self.events[0].node.modified_index;
+    }
+
+    /// Drops the oldest events until the others take at most `bytes_max`. The newest one stays.
+    pub fn trim(&mut self, bytes_max: usize) {
+        while self.bytes > bytes_max && self.events.len() > 1 {
+            self.drop_oldest();
+            self.start_index = self.events[0].node.modified_index;
+        }
+    }
+
+    fn drop_oldest(&mut self) {
+        self.bytes -= self.events.pop_front().map_or(0, |oldest| bytes(&oldest));
+        self.front = (self.front + 1) % CAPACITY;
     }
 
     /// The events, oldest first.
@@ -71,10 +79,10 @@ impl History {
         self.events.iter()
     }
 
-    /// The size of the new and the previous values in all events.
+    /// The size of the keys and values in all events, including the previous ones.
     #[must_use]
-    pub fn value_bytes(&self) -> usize {
-        self.value_bytes
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// The index of the oldest event.
@@ -126,8 +134,8 @@ pub fn cleared(oldest: u64, since: u64, store_index: u64) -> V2Error {
     V2Error::new(V2Code::EventIndexCleared, cause, store_index)
 }
 
-fn value_bytes(event: &Event) -> usize {
-    let bytes = |node: &NodeView| node.value.as_deref().map_or(0, str::len);
+fn bytes(event: &Event) -> usize {
+    let bytes = |node: &NodeView| node.key.len() + node.value.as_deref().map_or(0, str::len);
     bytes(&event.node) + event.prev_node.as_ref().map_or(0, bytes)
 }
 

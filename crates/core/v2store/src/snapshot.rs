@@ -321,7 +321,9 @@ impl HistoryJson {
         // `front` is the slot of the oldest event. If the snapshot's ring buffer does not have
         // `CAPACITY` slots, its slot numbers do not carry over, so start at slot 0.
         let front = if capacity == CAPACITY { queue.front } else { 0 };
-        Ok(History::restored(events, front, store_index))
+        let mut history = History::resumed(front, store_index);
+        events.into_iter().for_each(|event| history.push(event));
+        Ok(history)
     }
 }
 

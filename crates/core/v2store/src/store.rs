@@ -19,9 +19,7 @@ use types::{V2Code, V2Error};
 use crate::node::{Content, Node};
 use crate::operations::Done;
 use crate::stats::ReadStats;
-use crate::{
-    Action, Event, History, NodeView, RowChange, SavedHistory, Stats, path, rows, subtree, time,
-};
+use crate::{Action, Event, History, NodeView, RowChange, Stats, path, rows, subtree, time};
 
 /// The v2 store: the tree of keys, with its index, recent events and counters.
 ///
@@ -141,20 +139,27 @@ impl Store {
         self.root.find(&path::clean(path)).is_ok()
     }
 
-    /// The newest 1000 events.
+    /// The newest events: 1000, unless [`Store::trim_history`] has dropped some.
     #[must_use]
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// Restores the history and the counters of this store. `events` has the newest events, oldest
-    /// first. `past` has the counters, and the slot of the oldest event in the ring buffer that
-    /// snapshots contain.
+    /// Drops the oldest events from memory; see [`History::trim`].
+    #[inline]
+    pub fn trim_history(&mut self, bytes_max: usize) {
+        // A clone of the store shares the history, which must not be copied for nothing.
+        if self.history.bytes() > bytes_max {
+            Arc::make_mut(&mut self.history).trim(bytes_max);
+        }
+    }
+
+    /// Restores the history and the counters of this store.
     #[must_use]
-    pub fn with_history(mut self, events: Vec<Arc<Event>>, past: SavedHistory) -> Self {
-        self.history = Arc::new(History::restored(events, past.front, self.index));
-        self.stats = past.stats;
-        self.reads = ReadStats::new(past.stats.gets_success, past.stats.gets_fail);
+    pub fn with_history(mut self, history: History, stats: Stats) -> Self {
+        self.history = Arc::new(history);
+        self.stats = stats;
+        self.reads = ReadStats::new(stats.gets_success, stats.gets_fail);
         self
     }
 

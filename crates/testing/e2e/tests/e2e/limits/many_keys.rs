@@ -159,6 +159,34 @@ fn new_keys_are_refused_until_kubernetes_has_cleaned_up() {
 }
 
 #[test]
+fn a_large_v2_value_is_rewritten_within_the_memory_and_watchers_find_each_version() {
+    const SETS: usize = 600;
+    with_memory(MEMORY_KIB, || {
+        let mut cluster =
+            Cluster::with_options("v2-events", &[Program::Ours], &[("snapshot-count", "100")]);
+        let server = cluster.member(0).client();
+        let value = |number: usize| format!("{number}-{}", "v".repeat(100_000));
+        let set = |number| {
+            let form = format!("value={}", value(number));
+            let response = http::form(server, "PUT", "/v2/keys/k", &form).expect("a response");
+            e2e::v3::json::parse(&response.body)["node"]["modifiedIndex"]
+                .as_u64()
+                .expect("an index")
+        };
+        let indexes: Vec<u64> = (0..SETS).map(set).collect();
+        assert_within_memory(cluster.member(0));
+
+        cluster.member_mut(0).kill_and_restart();
+        for number in [0, SETS / 2, SETS - 1] {
+            let path = format!("/v2/keys/k?wait=true&waitIndex={}", indexes[number]);
+            let event = http::get(server, &path).expect("a response").body;
+            assert!(event.contains(&format!(r#""node":{{"key":"/k","value":"{}""#, value(number))));
+        }
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
 fn a_v2_queue_is_refused_before_it_fills_the_memory() {
     with_memory(MEMORY_KIB, || {
         let mut cluster =
