@@ -81,8 +81,8 @@ impl Store {
                 range_end: compare.range_end.clone(),
                 ..RangeRequest::default()
             };
-            // This cannot fail, because the current revision is neither compacted nor in the
-            // future. `decide` relies on that when it pairs each compare with a cursor.
+            // `decide` pairs each compare with a cursor. This fails only if the store has discarded
+            // its keys, and `step` then fails too.
             let cursor = self.cursor_at(&range, revision).ok()?;
             let needs_values = compare.target == CompareTarget::Value as i32;
             Some(if needs_values { cursor } else { cursor.ignoring_values() })
@@ -136,6 +136,9 @@ impl ReadTxn {
     ///
     /// If a compaction has begun to delete the revision being read.
     pub fn step(&mut self, store: &Store, keys_max: usize) -> Result<CursorStep, EtcdError> {
+        if self.revision < store.trimmed_revision {
+            return Err(EtcdError::Compacted);
+        }
         self.cursors.step(store, keys_max)
     }
 

@@ -98,6 +98,8 @@ impl Store {
         let Self { current_revision, limits, .. } = *self;
         let compacted_revision = current_revision + 1;
         *self = Self { current_revision, compacted_revision, limits, ..Self::new() };
+        // Reads that have begun must fail too, and not end as if they had found all keys.
+        self.trimmed_revision = compacted_revision;
     }
 
     /// The bytes of memory that the index uses for the latest key-value pairs of all keys. While

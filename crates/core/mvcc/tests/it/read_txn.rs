@@ -175,3 +175,15 @@ proptest! {
         prop_assert_eq!(reply, expected);
     }
 }
+
+#[test]
+fn a_store_that_has_discarded_its_keys_does_not_look_empty() {
+    let mut fixture = fixture();
+    let mut list = fixture.store.cursor(&range("a", "z")).unwrap();
+    assert_eq!(list.step(&fixture.store, 1), Ok(CursorStep::More));
+
+    fixture.store.discard_keys();
+    assert_eq!(list.step(&fixture.store, 1), Err(EtcdError::Compacted));
+    let is_absent = TxnRequest { compare: vec![version_of("a", "", 0)], ..TxnRequest::default() };
+    assert_eq!(run(&mut fixture, &is_absent, 1, |_| {}), Err(EtcdError::Compacted));
+}
