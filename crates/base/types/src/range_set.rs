@@ -24,12 +24,32 @@ impl RangeSet {
     /// Whether the set contains `start`, and all later keys before `end`.
     #[must_use]
     pub fn covers(&self, start: &[u8], end: Option<&[u8]>) -> bool {
-        let after = self.0.partition_point(|(first, _)| **first <= *start);
-        match self.0[..after].last() {
+        match self.last_interval_from(start) {
             None => false,
             Some((_, None)) => true,
             Some((_, Some(limit))) => *start < **limit && end.is_some_and(|end| *end <= **limit),
         }
+    }
+
+    /// Whether the set contains all of some keys. `first_from` returns the first of them at or
+    /// after a key. It is called once for each interval that has any, not once for each key.
+    #[must_use]
+    pub fn contains_all<'a>(&self, first_from: impl Fn(&[u8]) -> Option<&'a [u8]>) -> bool {
+        let mut from: &[u8] = &[];
+        while let Some(key) = first_from(from) {
+            match self.last_interval_from(key) {
+                Some((_, None)) => break,
+                Some((_, Some(end))) if *key < **end => from = end,
+                None | Some((_, Some(_))) => return false,
+            }
+        }
+        true
+    }
+
+    /// Returns the only interval that can contain `key`: the last one that starts at or before it.
+    fn last_interval_from(&self, key: &[u8]) -> Option<&(Bytes, Option<Bytes>)> {
+        let after = self.0.partition_point(|(start, _)| **start <= *key);
+        self.0[..after].last()
     }
 
     /// Adds the keys of another set.

@@ -108,13 +108,17 @@ impl<'a> Authorizer<'a> {
 
     /// Requires the permission to write all keys of a lease.
     pub fn write_lease(&self, id: LeaseId) -> Verdict {
-        // The ID 0 means "no lease". A user with the role `root` may write every key, so the keys
-        // of the lease need not be checked one by one.
+        // The ID 0 means "no lease". A user with the role `root` may write every key.
         if id == LeaseId(0) || self.root().is_ok() {
             return Ok(());
         }
 
-        self.leases.read().keys(id).try_for_each(|key| self.write(key, &[]))
+        // A lease without keys needs no permission, and so no valid login either.
+        let leases = self.leases.read();
+        if leases.keys(id).next().is_none() {
+            return Ok(());
+        }
+        permit_if(self.limited()?.is_none_or(|account| account.writable.covers_lease(&leases, id)))
     }
 
     /// Requires the permission to read the keys of all leases.

@@ -1,7 +1,7 @@
 //! The keys that a list of permissions covers, as merged intervals.
 
 use proto::authpb::Permission;
-use types::{KeyRange, RangeSet};
+use types::{KeyRange, LeaseId, RangeSet};
 
 /// The set of keys that a list of permissions covers. A request's keys are checked against it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +28,11 @@ impl KeySet {
     pub fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
         // An end of one zero byte stands for a range without an upper bound.
         self.0.covers(key, (range_end != [0]).then_some(range_end))
+    }
+
+    /// Whether the set contains all keys of a lease. The cost does not grow with their number.
+    pub(crate) fn covers_lease(&self, leases: &lease::Table, id: LeaseId) -> bool {
+        self.0.contains_all(|from| leases.keys_from(id, from).next().map(AsRef::as_ref))
     }
 }
 
@@ -60,6 +65,20 @@ mod tests {
             let permission = |(key, range_end)| Permission { perm_type: 0, key, range_end };
             let permissions: Vec<Permission> = grants.into_iter().map(permission).collect();
             prop_assert_eq!(KeySet::of(permissions.iter()).covers(&asked.0, &asked.1), expected);
+        }
+
+        #[test]
+        fn a_lease_is_covered_if_each_of_its_keys_is(grants in vec(range(), 0..6), keys in vec(range(), 0..4)) {
+            let permission = |(key, range_end)| Permission { perm_type: 0, key, range_end };
+            let permissions: Vec<Permission> = grants.into_iter().map(permission).collect();
+            let set = KeySet::of(permissions.iter());
+            let mut leases = lease::Table::new();
+            leases.restore(LeaseId(1), 10, 0);
+            for (key, _) in &keys {
+                leases.attach(LeaseId(1), key.clone());
+            }
+            let expected = keys.iter().all(|(key, _)| set.covers(key, &[]));
+            prop_assert_eq!(set.covers_lease(&leases, LeaseId(1)), expected);
         }
     }
 }

@@ -191,7 +191,14 @@ impl Table {
     /// The keys of a lease in order; none if there is no such lease. Omits the keys that a large
     /// delete has deleted but not detached yet (see [`Table::hide`]).
     pub fn keys(&self, id: LeaseId) -> impl Iterator<Item = &Bytes> {
-        let attached = self.get(id).into_iter().flat_map(|lease| &lease.keys);
+        self.keys_from(id, &[])
+    }
+
+    /// Like [`Table::keys`], from the key `first` on.
+    pub fn keys_from(&self, id: LeaseId, first: &[u8]) -> impl Iterator<Item = &Bytes> + use<'_> {
+        let range = (Bound::Included(first), Bound::Unbounded);
+        let attached = self.get(id).map(|lease| lease.keys.range::<[u8], _>(range));
+        let attached = attached.into_iter().flatten();
         attached.filter(|key| !self.hidden.contains(key) || self.recreated.contains(*key))
     }
 
