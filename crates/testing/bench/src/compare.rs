@@ -27,6 +27,7 @@ mod lost_leases;
 mod maintenance;
 mod memory_limit;
 mod options;
+mod paths;
 mod pin;
 mod proxy;
 mod relay;

@@ -8,8 +8,8 @@
 pub(crate) mod channel;
 mod engine;
 mod fanout;
-mod keys;
-mod lease;
+pub(crate) mod keys;
+pub(crate) mod lease;
 pub(crate) mod message;
 mod unary;
 pub(crate) mod v2;
@@ -28,7 +28,7 @@ const SPARE: Duration = Duration::from_secs(120);
 /// The requests of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Puts each key once, this many per request. This creates the keys of other loads.
+    /// Puts each key once in a random order, this many per request. This creates the keys of other loads.
     Fill(u64),
     Put,
     PutLease,
@@ -36,7 +36,9 @@ pub(crate) enum Kind {
     Get,
     /// Ranges of this many consecutive keys.
     Range(u64),
-    /// The same without values.
+    /// The same through `RangeStream`.
+    RangeStream(u64),
+    /// Ranges of this many consecutive keys, without values.
     KeysOnly(u64),
     /// Ranges over all keys, with this limit.
     Page(u64),

@@ -98,7 +98,8 @@ fn field(path: &Path, name: &str) -> Result<u64> {
     content.lines().find_map(number).context("the server has ended")
 }
 
-fn cpu_time(pid: u32) -> Result<Duration> {
+/// Returns the CPU time of a process since its start.
+pub(crate) fn cpu_time(pid: u32) -> Result<Duration> {
     Ok(ClockId::pid_cpu_clock_id(Pid::from_raw(pid.try_into()?))?.now()?.into())
 }
 

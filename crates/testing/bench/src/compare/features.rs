@@ -40,7 +40,8 @@ pub(super) fn auth(run: &Run, kind: Kind) -> Result<Samples> {
     }))
 }
 
-fn add_users(cluster: &Cluster) -> Result<()> {
+/// Adds the users `root` and `user`, who may read and write all keys.
+pub(super) fn add_users(cluster: &Cluster) -> Result<()> {
     let all_keys = json!({"permType": "READWRITE", "key": "AA==", "range_end": "AA=="});
     for name in ["root", "user"] {
         post(cluster, "user/add", None, &json!({"name": name, "password": name}))?;
@@ -51,12 +52,18 @@ fn add_users(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-fn login(cluster: &Cluster, name: &str) -> Result<String> {
+pub(super) fn login(cluster: &Cluster, name: &str) -> Result<String> {
     let reply = post(cluster, "authenticate", None, &json!({"name": name, "password": name}))?;
     Ok(reply["token"].as_str().context("a login without a token")?.to_owned())
 }
 
-fn post(cluster: &Cluster, method: &str, token: Option<&str>, request: &Value) -> Result<Value> {
+/// Calls a method of the service `Auth`.
+pub(super) fn post(
+    cluster: &Cluster,
+    method: &str,
+    token: Option<&str>,
+    request: &Value,
+) -> Result<Value> {
     let (server, path) = (cluster.addresses()[0], format!("/v3/auth/{method}"));
     let header = token.map(|token| ("Authorization", token));
     let reply = e2e::http::request(server, "POST", &path, header.as_slice(), &request.to_string())?;

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use super::client::Client;
 use super::cluster::{Cluster, Settings};
 use super::run::{self, Run};
+use crate::load::keys;
 use crate::numbers::{float, size};
 use crate::probe;
 use crate::sample::{Latencies, Metric, Sample};
@@ -26,7 +27,7 @@ const INTERVAL: Duration = Duration::from_millis(2);
 const STRIDE: u64 = 611_953;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// Starts one member on all cores, and fills it.
+/// Starts one member on all cores, and fills it in a random order.
 pub(super) fn start(run: &Run, server: usize, memory_limit_mib: Option<u64>) -> Result<Cluster> {
     let settings = Settings { memory_limit_mib, ..Settings::new(1) };
     // The short log makes a new member need a snapshot.
@@ -34,7 +35,7 @@ pub(super) fn start(run: &Run, server: usize, memory_limit_mib: Option<u64>) -> 
     let cluster = run.start(server, &settings)?;
     run.generate(async || {
         let (client, value) = (cluster.client()?, value(run));
-        let txns = stream::iter((0..run.options.keys).map(key))
+        let txns = stream::iter(keys::shuffled(run.options.keys).into_iter().map(key))
             .chunks(size(TXN_PUTS.min(TXN_BYTES / run.options.value_bytes)))
             .map(|keys| client.put_all(keys, &value))
             .buffer_unordered(TXNS_IN_FLIGHT);

@@ -32,8 +32,8 @@ metric, and in brackets etch's ratio to each baseline. Exits with an error if a 
   --idle SECONDS     idle time before the memory of a large store is read (default 60)
   --keys N           keys or revisions of a large store (default 1000000); below 1000, also the
                      number of services and templates; below 200, of updated keys; the row
-                     lost-leases has a tenth as many leases, and beyond-memory a sixteenth as
-                     many keys
+                     lost-leases has a tenth as many leases, and beyond-memory and disk-page a
+                     sixteenth as many keys; no size in the group paths exceeds it
   --value-bytes N    size of a value in the group huge and the row files (default 1200)
   --memory-mib N     memory of each member in the rows sizing and beyond-memory, page cache
                      included; needs root (default: no limit)
@@ -137,7 +137,7 @@ impl Options {
         self.keys.div_ceil(10)
     }
 
-    /// Returns the number of keys in the row `beyond-memory`, whose values are large.
+    /// Returns the number of keys in the rows whose values are large and on disk.
     pub(super) fn objects(&self) -> u64 {
         self.keys.div_ceil(16)
     }

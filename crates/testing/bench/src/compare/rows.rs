@@ -9,6 +9,7 @@ use anyhow::{Result, ensure};
 use super::floods::Flood;
 use super::followers::{self, events, renewals};
 use super::options::Options;
+use super::paths::{self, connections, growth, lists};
 use super::run::{Run, Samples};
 use super::{
     beyond_memory, dns, failover, features, files, history, kubernetes, lost_leases, maintenance,
@@ -36,6 +37,9 @@ pub(super) enum Work {
 }
 
 const LARGE_PUTS: Load = Load { keys: 1000, value_bytes: 100_000, ..Load::new(Kind::Put, 10, 4) };
+const HUGE_PUTS: Load = Load { keys: 100, value_bytes: 1_000_000, ..Load::new(Kind::Put, 4, 1) };
+const LARGE_V2_GETS: Load =
+    Load { keys: 100, value_bytes: 100_000, ..Load::new(Kind::V2Get, 10, 1) };
 const LOCKS: Load = Load { keys: 10_000_000, ..Load::new(Kind::Lock, 100, 10) };
 /// The emulated round trip between members.
 const RTT: Option<Duration> = Some(Duration::from_millis(1));
@@ -51,6 +55,7 @@ const GROUPS: &[(&str, &[Row])] = &[
     ("events", EVENTS),
     ("followers", FOLLOWERS),
     ("floods", FLOODS),
+    ("paths", PATHS),
     ("large", LARGE),
     ("huge", HUGE),
     ("maintenance", MAINTENANCE),
@@ -118,6 +123,12 @@ const V2: &[Row] = &[
     row("v2-get", "get", v2(Kind::V2Get)),
     row("v2-quorum-get", "get with quorum=true", v2(Kind::V2QuorumGet)),
     row("v2-watch", "event for one of 100 long polls", v2(Kind::V2Watch)),
+    row("v2-get-100k", "get of 100 KB", Work::Fresh { members: 1, load: LARGE_V2_GETS }),
+    other(
+        "v2-directory",
+        "sets among 20,000 keys, a restart, and their delete",
+        paths::v2::measure,
+    ),
 ];
 
 const FAULTS: &[Row] = &[
@@ -156,6 +167,23 @@ const FLOODS: &[Row] = &[
     row("flood-leases", "5,000 grants of short leases", Work::Flood(Flood::Leases)),
     row("flood-readers", "100 lists that nobody reads", Work::Flood(Flood::StalledReaders)),
     row("flood-senders", "600 puts of 1 MB that stop halfway", Work::Flood(Flood::StalledSenders)),
+];
+
+/// For `tcp-proxy`, the other servers must have the command `gateway`.
+const PATHS: &[Row] = &[
+    other("disk-page", "page of 500 values of 2 KiB on disk", lists::from_disk),
+    other("behind-a-list", "get behind a page of 500 values of 4 KiB", lists::behind_a_list),
+    other("tcp-proxy", "such pages, and gets, through each `gateway`", lists::tcp_proxy),
+    row("put-1m", "put of 1 MB", Work::Fresh { members: 1, load: HUGE_PUTS }),
+    other(
+        "connections",
+        "/metrics and an event of 100 KB, 3,000 connections",
+        connections::measure,
+    ),
+    other("lock-queue", "a lock for each of 100 and of 1,000 waiters", growth::lock_queue),
+    other("large-lease", "put of a user, with a lease that has 20,000 keys", growth::large_lease),
+    other("small-compaction", "1,000 revisions among --keys keys", growth::small_compaction),
+    other("lagging-member", "a member catches up with 4,000 puts of 4 KiB", growth::lagging_member),
 ];
 
 const LARGE: &[Row] = &[

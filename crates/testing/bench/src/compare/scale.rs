@@ -26,7 +26,9 @@ type Results = Vec<(&'static str, f64)>;
 pub(super) fn measure(run: &Run) -> Result<Samples> {
     Ok(run.rounds(|server| {
         let mut cluster = large_store::start(run, server, None)?;
+        let fill_cpu = probe::cpu_time(cluster.pids()[0])?;
         let mut results = [pages(run, &cluster)?, commands(run, &cluster)?].concat();
+        results.push(("FillCpuS", fill_cpu.as_secs_f64()));
         results.push(("RestartS", large_store::restart(&mut cluster)?));
         let catch_up = seconds(|| {
             let learner = cluster.add_learner()?;
@@ -61,14 +63,21 @@ fn commands(run: &Run, cluster: &Cluster) -> Result<Results> {
         Ok(children_cpu_seconds()? - before)
     };
     let restore = || cluster.run_tool("etcdutl", "snapshot restore saved --data-dir=restored");
-    let results = vec![
+    let mut results = vec![
         ("DatabaseMib", large_store::database_mib(cluster)?),
+        ("GetCpuS", get("-w simple")?),
         ("GetFieldsCpuS", get("-w fields")?),
         ("GetHexCpuS", get("--hex")?),
-        ("HashKvS", seconds(|| cluster.etcdctl("endpoint hashkv"))?),
-        ("SaveS", seconds(|| cluster.etcdctl("snapshot save saved"))?),
-        ("RestoreS", seconds(restore)?),
     ];
+
+    let before = probe::cpu_time(cluster.pids()[0])?;
+    results.push(("HashKvS", seconds(|| cluster.etcdctl("endpoint hashkv"))?));
+    results.push(("HashKvCpuS", (probe::cpu_time(cluster.pids()[0])? - before).as_secs_f64()));
+    results.push(("SaveS", seconds(|| cluster.etcdctl("snapshot save saved"))?));
+
+    let before = children_cpu_seconds()?;
+    results.push(("RestoreS", seconds(restore)?));
+    results.push(("RestoreCpuS", children_cpu_seconds()? - before));
     fs::remove_file(cluster.path("saved"))?;
     fs::remove_dir_all(cluster.path("restored"))?;
     Ok(results)

@@ -13,7 +13,7 @@ use super::client::Client;
 use super::cluster::{Cluster, Settings};
 use super::run::{self, Run, Samples};
 use super::stored;
-use crate::load::{Job, Kind, Load};
+use crate::load::{Job, Kind, Load, keys};
 use crate::numbers::size;
 use crate::sample::{Metric, Sample};
 
@@ -78,7 +78,9 @@ pub(super) fn delete(run: &Run) -> Result<Samples> {
     let clusters = run.start_all(&run.pinned())?;
     Ok(run.rounds(|server| {
         let cluster = &clusters[server];
-        put_all(run, cluster, PUTS_PER_TXN, |number| format!("fill/{number:010}"))?;
+        put_all(run, cluster, run.options.keys, PUTS_PER_TXN, |number| {
+            format!("fill/{number:010}")
+        })?;
         puts_during(run, cluster, DELETE_WINDOW, async |client| Ok(client.delete_filled().await?))
     }))
 }
@@ -153,20 +155,25 @@ pub(super) async fn compact(client: &Client) -> Result<()> {
 pub(super) fn with_revisions(run: &Run, server: usize) -> Result<Cluster> {
     let cluster = run.start(server, &run.pinned())?;
     let keys = (run.options.keys / REVISIONS_PER_KEY).max(PUTS_PER_TXN);
-    put_all(run, &cluster, PUTS_PER_TXN, |number| format!("fill/{:010}", number % keys))?;
+
+    // A transaction must not put a key twice, so each round through the keys has its own.
+    for _ in 0..run.options.keys.div_ceil(keys) {
+        put_all(run, &cluster, keys, PUTS_PER_TXN, |number| format!("fill/{number:010}"))?;
+    }
     Ok(cluster)
 }
 
-/// Makes `--keys` puts in transactions of `per_txn`. `key` gets the number of a put.
+/// Puts the keys with the numbers below `count` in a random order, in transactions of `per_txn`.
 pub(super) fn put_all(
     run: &Run,
     cluster: &Cluster,
+    count: u64,
     per_txn: u64,
     key: impl Fn(u64) -> String,
 ) -> Result<()> {
     let client = run.runtime.block_on(async { cluster.client() })?;
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
-    let txns = stream::iter((0..run.options.keys).map(key))
+    let txns = stream::iter(keys::shuffled(count).into_iter().map(key))
         .chunks(size(per_txn))
         .map(|keys| client.put_all(keys, &value))
         .buffer_unordered(TXNS_IN_FLIGHT);

@@ -47,7 +47,7 @@ pub(super) fn after_puts(run: &Run) -> Result<Samples> {
 pub(super) fn after_txns(run: &Run) -> Result<Samples> {
     let key_of_64_bytes = |number| format!("fill/{number:059}");
     measure(run, &run.pinned().with("max-txn-ops", PUTS_PER_TXN), |cluster| {
-        stalls::put_all(run, cluster, PUTS_PER_TXN, key_of_64_bytes)
+        stalls::put_all(run, cluster, run.options.keys, PUTS_PER_TXN, key_of_64_bytes)
     })
 }
 

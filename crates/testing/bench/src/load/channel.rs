@@ -213,7 +213,7 @@ enum State {
 
 impl Reply {
     /// Returns the message of a response that must consist of exactly one message.
-    async fn whole(&mut self) -> Result<Bytes, RequestError> {
+    pub(crate) async fn whole(&mut self) -> Result<Bytes, RequestError> {
         let message = self.message().await?;
         let message = message.ok_or_else(|| RequestError::Response("no message".to_owned()))?;
         match self.message().await? {
@@ -248,6 +248,22 @@ impl Reply {
         Ok(events)
     }
 
+    /// Waits for the headers of the response.
+    ///
+    /// # Errors
+    /// If they end the stream with an error.
+    pub(crate) async fn begun(&mut self) -> Result<(), RequestError> {
+        let State::Waiting(response) = &mut self.state else { return Ok(()) };
+        let response = response.await?;
+        if response.headers().contains_key("grpc-status") || response.status() != 200 {
+            self.state = State::Ended;
+            return status(Some(response.headers()), response.status());
+        }
+
+        self.state = State::Reading(response.into_body());
+        Ok(())
+    }
+
     /// Returns the next message, or `None` if the stream has ended successfully.
     ///
     /// # Errors
@@ -258,16 +274,7 @@ impl Reply {
                 return Ok(Some(message));
             }
             match &mut self.state {
-                State::Waiting(response) => {
-                    let response = response.await?;
-                    if response.headers().contains_key("grpc-status") || response.status() != 200 {
-                        let (head, _) = response.into_parts();
-                        self.state = State::Ended;
-                        status(Some(&head.headers), head.status)?;
-                        return Ok(None);
-                    }
-                    self.state = State::Reading(response.into_body());
-                }
+                State::Waiting(_) => self.begun().await?,
                 State::Reading(body) => match body.data().await {
                     Some(data) => {
                         let data = data?;

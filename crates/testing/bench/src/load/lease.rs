@@ -20,7 +20,7 @@ const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const TTL: i64 = 3600;
 
 /// Grants one lease per channel.
-pub(super) async fn grant(channels: &[Channel]) -> Result<Vec<i64>> {
+pub(crate) async fn grant(channels: &[Channel]) -> Result<Vec<i64>> {
     let request = LeaseGrantRequest { ttl: TTL, id: 0 };
     let grants = channels.iter().map(|channel| channel.call::<LeaseGrantResponse>(GRANT, &request));
     Ok(try_join_all(grants).await.context("grant leases")?.iter().map(|lease| lease.id).collect())

@@ -19,10 +19,11 @@ fn every_load_gets_correct_responses() {
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let run = |job: Job| tokio::task::LocalSet::new().block_on(&runtime, job.run()).unwrap();
-    let reads = [Get, Range(20), KeysOnly(20), Page(20), CountOnly, Watch(8), CatchUp(20)];
+    let reads = [Get, Range(20), RangeStream(20), KeysOnly(20), Page(20), CountOnly];
+    let watches = [Watch(8), CatchUp(20)];
     let writes = [Put, PutLease, Txn, Mixed, Delete, Keepalive, Lock];
     let http1 = [GatewayPut, V2Get, V2Set, V2QuorumGet, V2Watch];
-    for kind in reads.into_iter().chain(writes).chain(http1) {
+    for kind in reads.into_iter().chain(watches).chain(writes).chain(http1) {
         let sample = run(job(kind, 256));
         assert!(sample.failed == 0 && sample.metrics[&Metric::P50Ms] > 0.0, "{kind:?}: {sample:?}");
     }

@@ -25,6 +25,7 @@ use crate::sample::Sample;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";
+const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
 const LOCK: &str = "/v3lockpb.Lock/Lock";
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
@@ -107,18 +108,38 @@ impl Sender {
             Some(_) | None => &self.plan,
         };
         let (index, step) = match plan.load.kind {
-            Kind::Fill(puts) => (self.picker.unused(puts)?, 1),
-            Kind::Delete | Kind::Lock => (self.picker.unused(1)?, 0),
-            Kind::Range(span) | Kind::KeysOnly(span) => {
+            Kind::Fill(puts) => self.picker.unfilled(puts)?,
+            Kind::Delete | Kind::Lock => (self.picker.unused()?, 0),
+            Kind::Range(span) | Kind::RangeStream(span) | Kind::KeysOnly(span) => {
                 (self.picker.random().min(plan.load.keys - span), span)
             }
             _ => (self.picker.random(), 0),
         };
         self.sent += 1;
         let template = &plan.templates[size(self.sent) % plan.templates.len()];
-        let reply = self.channel.unary(&plan.head, template.fill(index, step, self.sent)).await;
+        let request = template.fill(index, step, self.sent);
+        let reply = match plan.load.kind {
+            Kind::RangeStream(_) => joined_chunks(&mut self.channel, &plan.head, request).await,
+            _ => self.channel.unary(&plan.head, request).await,
+        };
         Some(reply.and_then(|reply| check(&plan.check, index, &reply)))
     }
+}
+
+/// Sends a request for `RangeStream`, and joins its chunks to the response that `Range` would give.
+async fn joined_chunks(
+    channel: &mut Channel,
+    head: &Head,
+    request: Bytes,
+) -> Result<Bytes, RequestError> {
+    let (mut chunks, mut requests) = channel.begin(head).await?;
+    requests.send_data(request, true)?;
+
+    let mut joined = Vec::new();
+    while let Some(chunk) = chunks.message().await? {
+        joined.extend_from_slice(message::nested(&chunk, 1)?);
+    }
+    Ok(joined.into())
 }
 
 /// One kind of request, and the check of its responses.
@@ -178,7 +199,7 @@ impl Plan {
                 (DELETE, vec![Template::new(&delete, &value)], Check::Deleted)
             }
             Kind::Get | Kind::Mixed => range(get, Check::Pair),
-            Kind::Range(pairs) | Kind::KeysOnly(pairs) => {
+            Kind::Range(pairs) | Kind::RangeStream(pairs) | Kind::KeysOnly(pairs) => {
                 ensure!(pairs <= load.keys, "this load needs --keys {pairs} or more");
                 let keys_only = load.kind == Kind::KeysOnly(pairs);
                 let check = Check::Pairs { pairs, more: false, count: pairs };
@@ -194,6 +215,7 @@ impl Plan {
             }
             kind => bail!("{kind:?} is not a unary gRPC load"),
         };
+        let method = if matches!(load.kind, Kind::RangeStream(_)) { RANGE_STREAM } else { method };
         Ok(Self { load: *load, head: channels[0].head(method)?, templates, check })
     }
 }

@@ -20,6 +20,8 @@ use super::keys::{self, Picker};
 use super::{Job, Kind};
 use crate::sample::Sample;
 
+/// The directory that has the keys of the loads.
+pub(crate) const DIRECTORY: &str = "/v2/keys/k064";
 const FORM: &str = "application/x-www-form-urlencoded";
 
 /// An HTTP/1.1 connection.
@@ -40,7 +42,7 @@ impl Session {
     }
 
     /// Returns the body of a successful response.
-    async fn request(
+    pub(crate) async fn request(
         &mut self,
         method: Method,
         path: &str,
@@ -124,7 +126,7 @@ pub(super) async fn run(job: &Job) -> Result<Sample> {
     let mut clients: Vec<_> = sessions(job).await?.into_iter().zip(pickers).collect();
     if matches!(kind, Kind::V2Get | Kind::V2QuorumGet) {
         let fill = async |(session, picker): &mut (Session, Picker)| {
-            while let Some(index) = picker.unused(1) {
+            while let Some((index, _)) = picker.unfilled(1) {
                 plan.send(session, Kind::V2Set, index).await.context("set the keys")?;
             }
             anyhow::Ok(())

@@ -105,6 +105,19 @@ fn the_large_store_benchmarks_run_all_their_phases() {
 }
 
 #[test]
+fn each_single_path_is_measured() {
+    let value = measure("--only paths,v2-directory --keys 20 --window 0.05");
+    for (row, metric) in [
+        ("disk-page", "RangeStreamCpuUs"),
+        ("behind-a-list", "SameConnectionMs"),
+        ("connections", "PeakMib"),
+        ("v2-directory", "RestartCpuMs"),
+    ] {
+        assert!(value(row, 0, metric) > 0.0, "{row}");
+    }
+}
+
+#[test]
 fn a_signal_cleans_up_processes_and_files() {
     let out = TempDir::new("compare-signal");
     let mut bench = compare("--only failover --kills 99", &out).spawn().expect("run bench");

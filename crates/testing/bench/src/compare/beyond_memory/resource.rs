@@ -20,6 +20,7 @@ use super::watcher::{SendTimes, Watcher};
 use crate::compare::typical::TIMEOUT;
 use crate::compare::updates;
 use crate::load::channel::Channel;
+use crate::load::keys;
 use crate::numbers::{count, size};
 use crate::sample::Latencies;
 
@@ -50,7 +51,7 @@ impl Resource {
         Self { channel, objects, latest, updates: Cell::new(0), sent: SendTimes::default() }
     }
 
-    /// Creates all keys.
+    /// Creates all keys, in a random order.
     pub(super) async fn fill(&self) -> Result<()> {
         let put = |index| {
             let (key, value) = (self.objects.key(index), self.objects.value(index, 1));
@@ -58,8 +59,8 @@ impl Resource {
             RequestOp { request: Some(Request::RequestPut(put)) }
         };
 
-        for first in (0..self.objects.keys).step_by(size(FILL_PUTS)) {
-            let indexes = first..self.objects.keys.min(first + FILL_PUTS);
+        for indexes in keys::shuffled(self.objects.keys).chunks(size(FILL_PUTS)) {
+            let indexes = indexes.iter().copied();
             let success = indexes.clone().map(put).collect();
             let request = TxnRequest { success, ..TxnRequest::default() };
             let response: TxnResponse = self.channel.call(TXN, &request).await?;
