@@ -148,6 +148,14 @@ pub fn is_worker_thread() -> bool {
     Pool::current().is_some()
 }
 
+/// Makes the executor poll its sockets and timers before it runs the next task. A task that works
+/// in long turns calls this after each, or new requests would go unnoticed for many turns.
+pub fn poll_sockets_soon() {
+    if let Some(pool) = Pool::current() {
+        pool.peek_soon();
+    }
+}
+
 /// Lets other tasks run before the caller continues.
 pub async fn yield_now() {
     let mut has_yielded = false;

@@ -133,6 +133,10 @@ impl Pool {
         self.lock().scheduler.is_finishing_tasks()
     }
 
+    pub(crate) fn peek_soon(&self) {
+        self.lock().scheduler.peek_soon();
+    }
+
     /// Tells the scheduler that the calling worker is about to block, so that another worker can
     /// take over. The worker must drop the returned guard when it has finished blocking.
     /// Returns `None` and does nothing if the calling thread is not a worker.

@@ -227,9 +227,14 @@ impl<T> Scheduler<T> {
         // of sockets and timers, for longer than until this check.
         self.ahead.append(&mut self.behind);
         self.is_busy = self.active > 0;
-        self.tasks_until_peek = 0;
+        self.peek_soon();
 
         self.replace_held().or_else(|| self.share_load())
+    }
+
+    /// Makes a poll of the sockets and timers due.
+    pub(crate) fn peek_soon(&mut self) {
+        self.tasks_until_peek = 0;
     }
 
     /// Replaces a worker that is about to block, unless `is_brief` is set and the executor is

@@ -231,6 +231,12 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let served = self.take_turn(context);
+        // Requests that have arrived meanwhile, also on this connection, must not wait for the rest
+        // of a long transfer.
+        if self.turn.is_long() {
+            executor::poll_sockets_soon();
+        }
+
         match Pin::new(&mut self.socket).poll_flush(context) {
             Poll::Ready(Err(error)) if served.is_pending() => {
                 tracing::debug!(%error, "client connection ended");

@@ -16,11 +16,12 @@ use tokio::time::Instant;
 /// thousand frames wait in `h2`.
 pub(super) const TURN_BYTES: usize = 64 << 10;
 
-/// Counts the bytes read from a connection since its task last started to run. This period is
-/// called a turn.
+/// Counts the bytes that a connection has read and written since its task last started to run. This
+/// period is called a turn.
 #[derive(Debug)]
 pub(super) struct Turn {
     read_bytes: AtomicUsize,
+    written_bytes: AtomicUsize,
     origin: Instant,
     /// Time from `origin` until data last arrived from the client, in nanoseconds.
     last_received_ns: AtomicU64,
@@ -30,6 +31,7 @@ impl Default for Turn {
     fn default() -> Self {
         Self {
             read_bytes: AtomicUsize::new(0),
+            written_bytes: AtomicUsize::new(0),
             origin: Instant::now(),
             last_received_ns: AtomicU64::new(0),
         }
@@ -40,6 +42,12 @@ impl Turn {
     /// Starts a new turn. Must be called each time the task of the connection runs.
     pub(super) fn begin(&self) {
         self.read_bytes.store(0, Ordering::Relaxed);
+        self.written_bytes.store(0, Ordering::Relaxed);
+    }
+
+    /// Whether the turn has moved so much data that it took as long as many small requests.
+    pub(super) fn is_long(&self) -> bool {
+        self.read_bytes() + self.written_bytes.load(Ordering::Relaxed) >= TURN_BYTES
     }
 
     pub(super) fn read_bytes(&self) -> usize {
@@ -55,6 +63,11 @@ impl Turn {
         self.read_bytes.fetch_add(bytes, Ordering::Relaxed);
         let last_received_ns = u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX);
         self.last_received_ns.store(last_received_ns, Ordering::Relaxed);
+    }
+
+    fn wrote(&self, bytes: usize) -> usize {
+        self.written_bytes.fetch_add(bytes, Ordering::Relaxed);
+        bytes
     }
 
     fn is_over(&self) -> bool {
@@ -100,7 +113,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TurnSocket<S> {
         context: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write(context, buf)
+        Pin::new(&mut self.socket).poll_write(context, buf).map_ok(|bytes| self.turn.wrote(bytes))
     }
 
     fn poll_write_vectored(
@@ -108,7 +121,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TurnSocket<S> {
         context: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write_vectored(context, bufs)
+        let written = Pin::new(&mut self.socket).poll_write_vectored(context, bufs);
+        written.map_ok(|bytes| self.turn.wrote(bytes))
     }
 
     fn is_write_vectored(&self) -> bool {
