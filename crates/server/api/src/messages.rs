@@ -91,6 +91,8 @@ impl Output {
 #[derive(Debug, Default)]
 pub struct Batch {
     framed: Vec<u8>,
+    /// The end of the last response, if it is large and other calls send the same bytes.
+    tail: Bytes,
     count: usize,
     /// Reserved for a batch that is not small.
     pub(crate) memory: Option<Arc<Grant>>,
@@ -105,6 +107,19 @@ impl Batch {
         self.framed.reserve(bytes);
     }
 
+    fn framed_len(&self) -> usize {
+        self.framed.len() + self.tail.len()
+    }
+
+    /// Returns the buffer to which the next response must be appended.
+    #[inline]
+    fn end(&mut self) -> &mut Vec<u8> {
+        if !self.tail.is_empty() {
+            self.framed.extend_from_slice(&std::mem::take(&mut self.tail));
+        }
+        &mut self.framed
+    }
+
     /// The number of responses.
     #[must_use]
     pub fn count(&self) -> usize {
@@ -114,7 +129,7 @@ impl Batch {
     /// The length in bytes of the responses without their prefixes.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
-        self.framed.len() - self.count * PREFIX_BYTES
+        self.framed_len() - self.count * PREFIX_BYTES
     }
 
     /// The memory reservation for the responses. Hold it as long as any converted copy exists.
@@ -123,18 +138,21 @@ impl Batch {
         self.memory.clone()
     }
 
-    /// Returns the responses as gRPC sends them.
+    /// Returns the responses as gRPC sends them, in one chunk or two.
     #[must_use]
-    pub fn into_framed(self) -> Bytes {
+    pub fn into_framed(self) -> (Bytes, Option<Bytes>) {
+        let tail = Some(self.tail).filter(|tail| !tail.is_empty());
         match self.memory.inspect(|memory| memory.allocated()) {
-            Some(memory) => memory.attach_encoded(self.framed),
-            None => self.framed.into(),
+            Some(memory) => {
+                (memory.attach_encoded(self.framed), tail.map(|tail| memory.attach_encoded(tail)))
+            }
+            None => (self.framed.into(), tail),
         }
     }
 
     /// Returns the protobuf encoding of each response.
-    pub fn into_messages(self) -> impl Iterator<Item = Bytes> {
-        let mut rest = Bytes::from(self.framed);
+    pub fn into_messages(mut self) -> impl Iterator<Item = Bytes> {
+        let mut rest = Bytes::from(std::mem::take(self.end()));
         iter::from_fn(move || {
             let &[_, length @ ..] = rest.first_chunk::<PREFIX_BYTES>()?;
             rest.advance(PREFIX_BYTES);
@@ -150,11 +168,34 @@ impl Batch {
         encode: impl FnOnce(&mut Vec<u8>),
     ) -> Result<()> {
         let prefix = prefix(encoded_len)?;
-        self.framed.reserve(PREFIX_BYTES + encoded_len);
+        self.end().reserve(PREFIX_BYTES + encoded_len);
         self.framed.extend_from_slice(&prefix);
         let end = self.framed.len() + encoded_len;
         encode(&mut self.framed);
         debug_assert_eq!(self.framed.len(), end);
+        self.count += 1;
+        Ok(())
+    }
+
+    /// Adds a response of `encoded_len` bytes that ends with `shared`, after what `encode` appends.
+    #[inline]
+    pub(crate) fn push_shared(
+        &mut self,
+        encoded_len: usize,
+        shared: &Bytes,
+        encode: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<()> {
+        // Copying a few bytes is cheaper than sending them in a frame of their own.
+        if shared.len() < BATCH_BYTES {
+            return self.push(encoded_len, |out| {
+                encode(out);
+                out.extend_from_slice(shared);
+            });
+        }
+
+        self.end().extend_from_slice(&prefix(encoded_len)?);
+        encode(&mut self.framed);
+        self.tail = shared.clone();
         self.count += 1;
         Ok(())
     }
@@ -165,7 +206,7 @@ impl Batch {
         &mut self,
         encode: impl FnOnce(&mut Vec<u8>) -> std::result::Result<(), E>,
     ) -> std::result::Result<Result<()>, E> {
-        let start = self.framed.len();
+        let start = self.end().len();
         self.framed.extend_from_slice(&[0; PREFIX_BYTES]);
         encode(&mut self.framed)?;
         self.count += 1;
@@ -182,7 +223,8 @@ impl Batch {
         if self.count == 0 {
             *self = later;
         } else {
-            self.framed.extend_from_slice(&later.framed);
+            self.end().extend_from_slice(&later.framed);
+            self.tail = later.tail;
             self.count += later.count;
             self.memory = later.memory;
         }
@@ -245,7 +287,7 @@ impl Responses {
             (self.open, self.error) = (None, Some(error));
         }
         let mut batch = Batch::default();
-        while batch.framed.len() < BATCH_BYTES
+        while batch.framed_len() < BATCH_BYTES
             && batch.memory.is_none()
             && let Some((batches, _)) = &mut self.open
         {

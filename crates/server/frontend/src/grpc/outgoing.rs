@@ -20,6 +20,8 @@ use super::status::status;
 pub struct Outgoing {
     /// What is left to send before the trailers.
     response: Option<Output>,
+    /// The second chunk of the latest batch, until it is sent.
+    tail: Option<Bytes>,
     /// `None` after the trailers, and once the first bytes of a large response are sent.
     account: Option<Box<Account>>,
     /// The latest large response.
@@ -28,7 +30,7 @@ pub struct Outgoing {
 
 impl Outgoing {
     pub(super) fn new(response: Output, account: Box<Account>) -> Self {
-        Self { response: Some(response), account: Some(account), transfer: None }
+        Self { response: Some(response), account: Some(account), ..Self::default() }
     }
 
     fn trailers(&mut self, error: Option<Error>) -> Result<Frame<Bytes>, Status> {
@@ -55,7 +57,11 @@ impl Body for Outgoing {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Self { response, account, transfer } = &mut *self;
+        let Self { response, tail, account, transfer } = &mut *self;
+        if let Some(tail) = tail.take() {
+            return Poll::Ready(Some(Ok(Frame::data(tail))));
+        }
+
         let batch = match response {
             Some(Output::One(batch)) => {
                 let batch = std::mem::take(batch);
@@ -83,7 +89,9 @@ impl Body for Outgoing {
             (Some(Ok(batch)), Some(account)) => {
                 *transfer = batch.memory().and_then(|memory| memory.transfer());
                 account.sent(batch.count(), batch.encoded_len());
-                Ok(Frame::data(batch.into_framed()))
+                let (chunk, rest) = batch.into_framed();
+                *tail = rest;
+                Ok(Frame::data(chunk))
             }
             (end, _) => self.trailers(end.and_then(Result::err)),
         }))

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use mvcc::kv::KvView;
 use mvcc::{Event, PairRef};
 use types::Revision;
@@ -16,7 +17,7 @@ struct Inner {
     events: Vec<Event>,
     bytes: usize,
     bytes_on_disk: usize,
-    encoded: OnceLock<Box<[u8]>>,
+    encoded: OnceLock<Bytes>,
 }
 
 impl SharedEvents {
@@ -40,7 +41,7 @@ impl SharedEvents {
     }
 
     /// Returns the encoding of the events. Only the first caller runs `encode`.
-    pub fn encoded(&self, encode: impl FnOnce(&[Event]) -> Vec<u8>) -> &[u8] {
+    pub fn encoded(&self, encode: impl FnOnce(&[Event]) -> Vec<u8>) -> &Bytes {
         self.0.encoded.get_or_init(|| encode(self).into())
     }
 

@@ -64,12 +64,11 @@ impl Encoder {
         if fragment_bytes.is_some_and(|max| encoded_len >= max) {
             return response.push_unshared(batch, &NoHistory).expect(IN_MEMORY);
         }
-        batch.push(encoded_len, |out| {
+        batch.push_shared(encoded_len, encoded, |out| {
             out.extend_from_slice(&self.encoded_header);
             if let Some(id) = id {
                 prost::encoding::int64::encode(WATCH_ID_FIELD, id, out);
             }
-            out.extend_from_slice(encoded);
         })
     }
 }
@@ -208,7 +207,9 @@ mod tests {
             (4, 0, false, 0),
             (4, 1, true, 0),
             (300, i64::MAX, false, 130),
+            (4, 5, true, SHARED_MAX_BYTES / 2),
             (4, -2, true, SHARED_MAX_BYTES),
+            (4, 6, false, SHARED_MAX_BYTES / 2),
         ] {
             let events = [change(EventKind::Put, 3, value_bytes), change(EventKind::Delete, 4, 0)];
             let header = ResponseHeader { cluster_id: u64::MAX, revision, ..Default::default() };

@@ -54,7 +54,7 @@ fn watchers_share_a_cached_encoding_only_for_identical_events() {
             ..(*event).clone()
         };
         assert_eq!(**events, Vec::from_iter(wanted.iter().map(as_sent)), "{id}");
-        assert_eq!(events.encoded(|_| id.to_be_bytes().into()) == id.to_be_bytes(), is_new);
+        assert_eq!(**events.encoded(|_| id.to_be_bytes().into()) == id.to_be_bytes(), is_new);
     }
     drop(sink);
     assert_eq!(hub.stats().events_sent, 10);
