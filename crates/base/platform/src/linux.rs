@@ -3,6 +3,7 @@
 mod alarm;
 mod cached_read;
 mod children;
+mod conduit;
 mod files;
 mod huge_pages;
 mod memory;
@@ -15,6 +16,7 @@ mod write_profile;
 pub use alarm::Alarm;
 pub use cached_read::read_cached;
 pub use children::{adopt_orphans, children, disposition, is_from_terminal};
+pub use conduit::Conduit;
 pub use files::{advise, allocate, direct_flag, mount_id, reserve, try_ofd_lock};
 pub use huge_pages::{refuse_huge_pages, with_huge_pages};
 pub use memory::{memory_limit, resident_bytes};

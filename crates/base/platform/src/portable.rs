@@ -3,6 +3,7 @@
 //! Source:     docs/decisions/0070-builds-and-platforms.md lists the differences.
 
 mod alarm;
+mod conduit;
 
 use std::fs::File;
 use std::io::{self, ErrorKind::Unsupported};
@@ -12,6 +13,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 pub use alarm::Alarm;
+pub use conduit::Conduit;
 use disk::WriteProfile;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};

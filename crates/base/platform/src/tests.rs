@@ -26,6 +26,26 @@ macro_rules! contract {
             use crate::$system::*;
 
             #[test]
+            fn a_conduit_moves_bytes_between_sockets_without_waiting() {
+                use std::io::{ErrorKind, Read as _, Write as _};
+                let pair = || std::os::unix::net::UnixStream::pair().unwrap();
+                let ((mut sender, from), (to, mut receiver)) = (pair(), pair());
+                from.set_nonblocking(true).unwrap();
+                let mut conduit = Conduit::new().unwrap();
+                assert_eq!(conduit.fill(from.as_fd()).unwrap_err().kind(), ErrorKind::WouldBlock);
+
+                sender.write_all(b"bytes").unwrap();
+                assert_eq!(conduit.fill(from.as_fd()).unwrap(), 5);
+                assert_eq!(conduit.drain(to.as_fd()).unwrap(), 5);
+                let mut received = [0; 5];
+                receiver.read_exact(&mut received).unwrap();
+                assert_eq!(&received, b"bytes");
+
+                sender.shutdown(std::net::Shutdown::Write).unwrap();
+                assert_eq!(conduit.fill(from.as_fd()).unwrap(), 0);
+            }
+
+            #[test]
             fn clearing_resetting_or_waiting_makes_a_fired_alarm_unreadable() {
                 let alarm = Alarm::new().unwrap();
                 let discards: [fn(&Alarm); 3] =

@@ -23,6 +23,7 @@ mod metrics;
 mod namespace;
 mod pages;
 mod registry;
+mod relay;
 mod security;
 mod serve;
 mod start;

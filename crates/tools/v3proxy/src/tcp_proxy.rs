@@ -10,6 +10,7 @@ use gonet::{Address, Dialer};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::net::TcpStream;
 
+use crate::relay::Relay;
 use crate::{StartError, endpoints, listen};
 
 /// Timeout for the lookup of a member's name, and for each of its addresses.
@@ -26,7 +27,8 @@ pub fn run(flags: &Flags, ready: fn()) -> Result<(), StartError> {
         let targets = found.iter().map(Target::new).collect::<Result<Vec<_>, _>>()?;
         let endpoints: Vec<_> = targets.iter().map(|it| it.address.to_string()).collect();
         let retry_delay = flags.time("retry-delay").unwrap_or_default();
-        let proxy = Arc::new(TcpProxy { targets: Mutex::new(targets), retry_delay });
+        let relay = Relay::new().map_err(StartError::Process)?;
+        let proxy = Arc::new(TcpProxy { targets: Mutex::new(targets), retry_delay, relay });
         let stop = listen::stop_signal()?;
         tokio::spawn(listen::accept(listener, move |client, _| Arc::clone(&proxy).serve(client)));
         tracing::info!(?endpoints, "ready to proxy client requests");
@@ -66,21 +68,22 @@ impl Target {
 struct TcpProxy {
     targets: Mutex<Vec<Target>>,
     retry_delay: Duration,
+    relay: Relay,
 }
 
 impl TcpProxy {
-    async fn serve(self: Arc<Self>, mut client: TcpStream) {
+    async fn serve(self: Arc<Self>, client: TcpStream) {
         let mut tried = Vec::new();
         while let Some((place, address)) = self.choose(&tried) {
             tried.push(place);
             match (Dialer { timeout: Some(DIAL_TIMEOUT), local: None }).connect(&address).await {
-                Ok(mut member) => {
+                Ok(member) => {
                     if self.targets()[place].failed_at.take().is_some() {
                         tracing::info!(%address, "activated");
                     }
                     listen::tune(&member);
                     // Each side learns of a failure of the other when its connection closes.
-                    let _ = tokio::io::copy_bidirectional(&mut client, &mut member).await;
+                    let _ = self.relay.join(&client, &member).await;
                     return;
                 }
                 Err(error) => {
@@ -127,7 +130,7 @@ mod tests {
             Target::new(&SrvRecord { url: "a:1".into(), priority, weight }).unwrap()
         };
         let targets = Mutex::new([(0, 3), (0, 1), (1, 9)].map(target).into());
-        let proxy = TcpProxy { targets, retry_delay: Duration::MAX };
+        let proxy = TcpProxy { targets, retry_delay: Duration::MAX, relay: Relay::new().unwrap() };
         let choose = |tried: &[usize]| proxy.choose(tried).map(|(place, _)| place);
         assert_eq!([(); 4].map(|()| choose(&[]).unwrap()), [0, 0, 1, 0]);
         proxy.targets()[0].failed_at = Some(Instant::now());
