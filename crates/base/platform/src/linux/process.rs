@@ -22,8 +22,15 @@ pub fn raise_open_files_limit() -> io::Result<()> {
 /// Counts the open file descriptors.
 #[must_use]
 pub fn open_files() -> Option<u64> {
-    // The listing includes the descriptor that reads it.
-    Some(std::fs::read_dir("/proc/self/fd").ok()?.skip(1).count() as u64)
+    const DIRECTORY: &str = "/proc/self/fd";
+
+    // Since Linux 6.2, the directory's size is the count, and thousands of connections need not be
+    // listed. Older kernels report 0.
+    match std::fs::metadata(DIRECTORY).ok()?.len() {
+        // The listing includes the descriptor that reads it.
+        0 => Some(std::fs::read_dir(DIRECTORY).ok()?.skip(1).count() as u64),
+        count => Some(count),
+    }
 }
 
 /// Returns a path with which this process can execute itself again.
