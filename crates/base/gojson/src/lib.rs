@@ -13,7 +13,7 @@ pub mod time;
 
 use std::fmt::Write as _;
 
-pub use quote::{quote, unquote};
+pub use quote::{push_quoted, quote, unquote};
 
 /// Converts bytes to text. Each byte of invalid UTF-8 is replaced by one U+FFFD.
 #[must_use]
@@ -33,51 +33,48 @@ pub fn replace_broken(bytes: &[u8]) -> String {
 /// short escapes for them.
 pub fn push_string(out: &mut String, text: &str) {
     out.push('"');
-    let mut rest = text;
+    push_escaping(out, text, may_need_escape, push_escaped);
+    out.push('"');
+}
+
+/// Appends `text`. The characters whose first byte `is_special` accepts go through `push_special`.
+#[inline]
+fn push_escaping(
+    out: &mut String,
+    text: &str,
+    is_special: impl Fn(u8) -> bool + Copy,
+    push_special: impl Fn(&mut String, char),
+) {
     // Copies the text up to the next escape at once; most strings need no escape.
-    while let Some(at) = first_escape(rest.as_bytes()) {
+    let mut rest = text;
+    while let Some(at) = position(rest.as_bytes(), is_special) {
         out.push_str(&rest[..at]);
         let mut chars = rest[at..].chars();
         if let Some(c) = chars.next() {
-            push_escaped(out, c);
+            push_special(out, c);
         }
         rest = chars.as_str();
     }
     out.push_str(rest);
-    out.push('"');
 }
 
-/// The position of the first character that may need an escape.
-fn first_escape(text: &[u8]) -> Option<usize> {
-    let (words, _) = text.as_chunks::<8>();
-    let is_plain = |word: &&[u8; 8]| is_plain(u64::from_le_bytes(**word));
-    let plain_bytes = words.iter().take_while(is_plain).count() * 8;
-    let rest = &text[plain_bytes..];
-    rest.iter().position(|byte| may_need_escape(*byte)).map(|at| plain_bytes + at)
-}
+/// Returns the position of the first byte that `is_special` accepts.
+#[inline]
+fn position(bytes: &[u8], is_special: impl Fn(u8) -> bool) -> Option<usize> {
+    // Without an early exit within a block, the compiler checks all its bytes at once.
+    let is_plain = |block: &&[u8; 16]| !block.iter().fold(false, |any, it| any | is_special(*it));
+    let (blocks, _) = bytes.as_chunks();
+    let plain_bytes = blocks.iter().take_while(is_plain).count() * 16;
 
-/// Whether the eight bytes in `word` are all ASCII and need no escape. May also return `false` for
-/// some bytes that need none.
-///
-/// All bytes are checked at once: a subtraction sets the highest bit of each byte that is smaller
-/// than the subtracted value.
-fn is_plain(word: u64) -> bool {
-    const EACH: u64 = 0x0101_0101_0101_0101;
-    let is = |sign: u8| (word ^ (EACH * u64::from(sign))).wrapping_sub(EACH);
-    // `"` and `&` differ in one bit, and so do `<` and `>`, so one comparison finds both characters
-    // of a pair.
-    let is_either = |sign: u8, bit: u8| {
-        let same = word | (EACH * u64::from(bit));
-        (same ^ (EACH * u64::from(sign | bit))).wrapping_sub(EACH)
-    };
-    let control = word.wrapping_sub(EACH * 0x20);
-    let found = word | control | is(b'\\') | is_either(b'"', 4) | is_either(b'<', 2);
-    found & (EACH << 7) == 0
+    let rest = &bytes[plain_bytes..];
+    rest.iter().position(|byte| is_special(*byte)).map(|at| plain_bytes + at)
 }
 
 /// Whether a character that begins with this byte may need an escape.
 fn may_need_escape(byte: u8) -> bool {
-    matches!(byte, b'"' | b'\\' | b'<' | b'>' | b'&' | 0..=0x1f | 0xe2 | 0xef)
+    // A `match` would become branches, which keep the compiler from checking many bytes at once.
+    let is = |sign| byte == sign;
+    (byte < b' ') | is(b'"') | is(b'\\') | is(b'<') | is(b'>') | is(b'&') | is(0xe2) | is(0xef)
 }
 
 fn push_escaped(out: &mut String, c: char) {
@@ -120,7 +117,7 @@ impl<'a> Object<'a> {
     /// Appends the name of a field and returns the buffer, to which the caller must append the
     /// value. The name must not need escapes.
     pub fn key(&mut self, name: &'static str) -> &mut String {
-        debug_assert!(first_escape(name.as_bytes()).is_none(), "{name:?} is for `entry`");
+        debug_assert!(!name.bytes().any(may_need_escape), "{name:?} is for `entry`");
         self.out.push_str(if self.empty { "\"" } else { ",\"" });
         self.empty = false;
         self.out.push_str(name);
@@ -250,8 +247,7 @@ mod tests {
         }
     }
 
-    /// Tests every byte at every position of an eight-byte word. The neighbouring bytes are chosen
-    /// so that the subtraction could borrow from one byte to the next.
+    /// Tests every byte at every position of a block, and of the rest after it.
     #[test]
     fn a_byte_that_needs_escaping_is_found_at_every_offset() {
         for byte in 0..=0x7f {
@@ -260,7 +256,7 @@ mod tests {
                     let mut text = [neighbour; 24];
                     text[place] = byte;
                     let expected = may_need_escape(byte).then_some(place);
-                    assert_eq!(first_escape(&text), expected, "{text:?}");
+                    assert_eq!(position(&text, may_need_escape), expected, "{text:?}");
                 }
             }
         }

@@ -9,13 +9,28 @@ use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory as _};
 #[must_use]
 pub fn quote(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len() + 2);
+    push_quoted(&mut out, bytes);
+    out
+}
+
+/// Appends the result of [`quote`].
+pub fn push_quoted(out: &mut String, bytes: &[u8]) {
     out.push('"');
-    for chunk in bytes.utf8_chunks() {
-        chunk.valid().chars().for_each(|c| push(&mut out, c));
-        chunk.invalid().iter().for_each(|byte| push_hex(&mut out, u32::from(*byte)));
+    // Validating the whole text is many times faster than splitting it into chunks.
+    if let Ok(text) = str::from_utf8(bytes) {
+        push_text(out, text);
+    } else {
+        for chunk in bytes.utf8_chunks() {
+            push_text(out, chunk.valid());
+            chunk.invalid().iter().for_each(|byte| push_hex(out, u32::from(*byte)));
+        }
     }
     out.push('"');
-    out
+}
+
+fn push_text(out: &mut String, text: &str) {
+    let is_special = |byte| !(b' '..=b'~').contains(&byte) | (byte == b'"') | (byte == b'\\');
+    crate::push_escaping(out, text, is_special, push);
 }
 
 fn push(out: &mut String, c: char) {

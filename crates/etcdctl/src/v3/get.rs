@@ -16,7 +16,7 @@ use offline::archive::{HISTORY, IDENTITY};
 use super::past::{self, Source};
 use super::range::{self, Range};
 use super::session::{self, BAD_ARGUMENTS, BAD_FEATURE, Session, UNMET, failed};
-use super::show::{self, line};
+use super::show;
 use super::stored;
 use super::v2_keys::Subject;
 
@@ -189,17 +189,17 @@ const PRINTED_PAIRS: usize = 64;
 
 fn show(session: &Session, response: &RangeResponse) -> Result<(), Stop> {
     let flags = &session.call.flags;
+    let is_hex = session.format.is_hex;
+
+    // With `--hex`, the whole text would take four times the memory of the response.
+    let mut batches = response.kvs.chunks(PRINTED_PAIRS);
     match session.format.kind {
         show::Kind::Yaml => print(&stored::yaml(response, flags.is("keys-only"))),
         show::Kind::Table => print(&stored::table(response)),
-        _ if flags.is("print-value-only") => {
-            let lines = response.kvs.iter().map(|it| line(&it.value, session.format.is_hex));
-            print_bytes(&lines.collect::<Vec<_>>().concat())
-        }
-        // With `--hex`, the whole text would take four times the memory of the response.
-        show::Kind::Simple => response.kvs.chunks(PRINTED_PAIRS).try_for_each(|kvs| {
-            session.show(&RangeResponse { kvs: kvs.to_vec(), ..RangeResponse::default() })
+        _ if flags.is("print-value-only") => batches.try_for_each(|kvs| {
+            print_bytes(&show::lines(kvs.iter().map(|pair| &pair.value[..]), is_hex))
         }),
+        show::Kind::Simple => batches.try_for_each(|kvs| print_bytes(&show::pairs(kvs, is_hex))),
         _ => session.show(response),
     }
 }

@@ -11,7 +11,7 @@ mod lease;
 pub(crate) use auth::{RoleOf, UserOf};
 pub(crate) use cluster::{Added, Changed, Hashes, Health, Healths, Members, Statuses, alarm_name};
 pub(crate) use json::text_or_base64;
-pub(crate) use keys::{kind, line};
+pub(crate) use keys::{kind, lines, pairs};
 pub(crate) use lease::Remaining;
 
 use cli::{Call, Stop, escape, print, print_bytes};

@@ -8,51 +8,56 @@ use etch_client::response_op::Response;
 use etch_client::{
     DeleteRangeResponse, Event, PutResponse, RangeResponse, ResponseOp, TxnResponse, WatchResponse,
 };
-use gojson::{Object, quote};
+use gojson::{Object, push_quoted};
 use prost::Message as _;
 
 use super::{Show, header_fields, json};
 
-/// Formats a key-value pair: the key in one line, the value in the next. With `--hex`, each byte is
+/// Formats key-value pairs: the key in one line, the value in the next. With `--hex`, each byte is
 /// escaped.
-fn pair(pair: &KeyValue, is_hex: bool) -> Vec<u8> {
-    [line(&pair.key, is_hex), line(&pair.value, is_hex)].concat()
+pub(crate) fn pairs<'a>(
+    pairs: impl IntoIterator<Item = &'a KeyValue, IntoIter: Clone>,
+    is_hex: bool,
+) -> Vec<u8> {
+    lines(pairs.into_iter().flat_map(|pair| [&pair.key[..], &pair.value[..]]), is_hex)
 }
 
-/// Returns the bytes with a newline. With `is_hex`, each byte is escaped.
-pub(crate) fn line(bytes: &[u8], is_hex: bool) -> Vec<u8> {
-    if is_hex {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
-        let mut out = Vec::with_capacity(4 * bytes.len() + 1);
-        for &byte in bytes {
-            out.extend_from_slice(&[
-                b'\\',
-                b'x',
-                DIGITS[byte as usize >> 4],
-                DIGITS[byte as usize & 15],
-            ]);
+/// Returns each string with a newline. With `is_hex`, each byte is escaped.
+pub(crate) fn lines<'a>(lines: impl Iterator<Item = &'a [u8]> + Clone, is_hex: bool) -> Vec<u8> {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    let escape = |byte: &u8| {
+        let byte = usize::from(*byte);
+        [b'\\', b'x', DIGITS[byte >> 4], DIGITS[byte & 15]]
+    };
+
+    let width = if is_hex { escape(&0).len() } else { 1 };
+    let mut out = Vec::with_capacity(lines.clone().map(|line| width * line.len() + 1).sum());
+    for line in lines {
+        if is_hex {
+            out.extend(line.iter().flat_map(escape));
+        } else {
+            out.extend_from_slice(line);
         }
         out.push(b'\n');
-        return out;
     }
-    [bytes, b"\n"].concat()
+    out
 }
 
-fn pairs(pairs: &[KeyValue], is_hex: bool) -> Vec<u8> {
-    pairs.iter().map(|it| pair(it, is_hex)).collect::<Vec<_>>().concat()
-}
-
-/// Formats each field of a key-value pair as one line. `prefix` is `Prev` for the pair before a
-/// change.
-fn pair_fields(prefix: &str, pair: &KeyValue) -> String {
-    let KeyValue { key, create_revision, mod_revision, version, value, lease } = pair;
-    format!(
-        "\"{prefix}Key\" : {}\n\"{prefix}CreateRevision\" : {create_revision}\n\
-         \"{prefix}ModRevision\" : {mod_revision}\n\"{prefix}Version\" : {version}\n\
-         \"{prefix}Value\" : {}\n\"{prefix}Lease\" : {lease}\n",
-        quote(key),
-        quote(value)
-    )
+/// Appends each field of some key-value pairs as one line. `prefix` is `Prev` for the pairs before
+/// a change.
+fn push_fields<'a>(out: &mut String, prefix: &str, pairs: impl IntoIterator<Item = &'a KeyValue>) {
+    for KeyValue { key, create_revision, mod_revision, version, value, lease } in pairs {
+        let _ = write!(out, "\"{prefix}Key\" : ");
+        push_quoted(out, key);
+        let _ = write!(
+            out,
+            "\n\"{prefix}CreateRevision\" : {create_revision}\n\
+             \"{prefix}ModRevision\" : {mod_revision}\n\"{prefix}Version\" : {version}\n\
+             \"{prefix}Value\" : "
+        );
+        push_quoted(out, value);
+        let _ = writeln!(out, "\n\"{prefix}Lease\" : {lease}");
+    }
 }
 
 impl Show for RangeResponse {
@@ -62,7 +67,7 @@ impl Show for RangeResponse {
 
     fn fields(&self) -> Option<String> {
         let mut out = header_fields(self.header.as_ref());
-        out.extend(self.kvs.iter().map(|pair| pair_fields("", pair)));
+        push_fields(&mut out, "", &self.kvs);
         let _ = write!(out, "\"More\" : {}\n\"Count\" : {}\n", self.more, self.count);
         Some(out)
     }
@@ -85,13 +90,13 @@ fn range(object: &mut Object<'_>, response: &RangeResponse) {
 
 impl Show for PutResponse {
     fn simple(&self, is_hex: bool) -> Vec<u8> {
-        let prev = self.prev_kv.as_ref().map(|prev| pair(prev, is_hex));
-        [b"OK\n", &prev.unwrap_or_default()[..]].concat()
+        [b"OK\n", &pairs(&self.prev_kv, is_hex)[..]].concat()
     }
 
     fn fields(&self) -> Option<String> {
-        let prev = self.prev_kv.as_ref().map(|prev| pair_fields("Prev", prev));
-        Some(header_fields(self.header.as_ref()) + &prev.unwrap_or_default())
+        let mut out = header_fields(self.header.as_ref());
+        push_fields(&mut out, "Prev", &self.prev_kv);
+        Some(out)
     }
 
     fn json(&self, _: bool) -> String {
@@ -118,7 +123,7 @@ impl Show for DeleteRangeResponse {
     fn fields(&self) -> Option<String> {
         let mut out = header_fields(self.header.as_ref());
         let _ = writeln!(out, "\"Deleted\" : {}", self.deleted);
-        out.extend(self.prev_kvs.iter().map(|pair| pair_fields("Prev", pair)));
+        push_fields(&mut out, "Prev", &self.prev_kvs);
         Some(out)
     }
 
@@ -199,8 +204,7 @@ fn txn(object: &mut Object<'_>, response: &TxnResponse) {
 impl Show for WatchResponse {
     fn simple(&self, is_hex: bool) -> Vec<u8> {
         let show = |event: &Event| {
-            let pairs = [&event.prev_kv, &event.kv].into_iter().flatten();
-            let pairs = pairs.map(|it| pair(it, is_hex)).collect::<Vec<_>>().concat();
+            let pairs = pairs(event.prev_kv.iter().chain(&event.kv), is_hex);
             [format!("{}\n", kind(event)).into_bytes(), pairs].concat()
         };
         self.events.iter().map(show).collect::<Vec<_>>().concat()
@@ -210,8 +214,8 @@ impl Show for WatchResponse {
         let mut out = header_fields(self.header.as_ref());
         for event in &self.events {
             let _ = writeln!(out, "\"Type\" : {}", kind(event));
-            out.extend(event.prev_kv.as_ref().map(|prev| pair_fields("Prev", prev)));
-            out.extend(event.kv.as_ref().map(|kv| pair_fields("", kv)));
+            push_fields(&mut out, "Prev", &event.prev_kv);
+            push_fields(&mut out, "", &event.kv);
         }
         Some(out)
     }
