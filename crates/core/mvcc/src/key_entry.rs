@@ -273,6 +273,15 @@ impl KeyEntry {
         }
     }
 
+    /// The revision and the [origin](KeyEntry::origin) of the put at `position`.
+    pub(crate) fn revision_and_origin(&self, position: usize) -> (RevKey, Origin) {
+        let (change, origin) = match self {
+            Self::Single { pair, sub } => only_put(pair, *sub),
+            Self::Deleted { .. } | Self::Chain(_) => (self.change(position), self.origin(position)),
+        };
+        (change.revision(), origin)
+    }
+
     /// Appends a put; `latest` is its stored key-value pair.
     pub(crate) fn put(&mut self, change: Change, latest: Latest) {
         self.chain_mut().push(change, Some(latest));

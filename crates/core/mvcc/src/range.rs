@@ -334,9 +334,7 @@ impl RangeCursor {
         // to the index. For a range inside that transaction, `header_revision` is that revision.
         let is_newest = whole >= store.current_revision.max(self.header_revision);
         let sees_delete = store.unfinished_delete().is_some_and(|at| at <= self.read_revision);
-        let is_plain_list = self.shape == Shape::Full
-            && matches!(self.order, Order::Natural)
-            && !self.filters.any();
+        let is_plain_list = self.shape == Shape::Full && !self.needs_revisions();
 
         let mut last = None;
         let mut visited = 0;
@@ -506,16 +504,22 @@ impl RangeCursor {
             return;
         }
 
-        let revision = entry.change(position).revision();
-        let needs_origin = self.filters.need_origin() || self.order.needs_origin();
-        let origin = if needs_origin { entry.origin(position) } else { Origin::default() };
-        if !self.filters.pass(revision.main, origin.create_revision) {
-            return;
+        // Finding the revisions usually decodes the stored pair, so it is done at most once.
+        let mut rank = 0;
+        if self.needs_revisions() {
+            let (revision, origin) = if self.filters.need_origin() || self.order.needs_origin() {
+                entry.revision_and_origin(position)
+            } else {
+                (entry.change(position).revision(), Origin::default())
+            };
+            if !self.filters.pass(revision.main, origin.create_revision) {
+                return;
+            }
+            rank = self.order.rank(revision, origin);
         }
 
-        let pair = self.shape.locate(entry, position);
-        let pair = pair.unwrap_or(PairRef::OnDisk { revision, bytes: None });
-        let item = Item { pair, rank: self.order.rank(revision, origin) };
+        let row = || PairRef::OnDisk { revision: entry.change(position).revision(), bytes: None };
+        let item = Item { pair: self.shape.locate(entry, position).unwrap_or_else(row), rank };
 
         if let Some(selection) = &mut self.selection {
             return selection.offer(item);
@@ -527,6 +531,11 @@ impl RangeCursor {
             self.built_bytes += load::allocated(item.pair.size());
         }
         self.items.push(item);
+    }
+
+    /// Whether the range has a filter or a sort.
+    fn needs_revisions(&self) -> bool {
+        self.order != Order::Natural || self.filters.any()
     }
 
     /// Whether the remaining keys can be counted by the index, without visiting each key. The index
