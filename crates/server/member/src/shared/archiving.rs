@@ -41,7 +41,6 @@ pub struct Archiving {
     status: Mutex<Status>,
     /// Locked after `status`, if both are needed.
     base_requests: Mutex<Vec<BaseRequest>>,
-    /// Changed only while `status` is locked.
     surveys: watch::Sender<Surveys>,
 }
 
@@ -79,7 +78,7 @@ struct Status {
     /// The other archived logs (*histories*) in the same store that keep a restore from choosing
     /// this member's history.
     rivals: Vec<HistoryId>,
-    /// The rivals that the log has last reported. It reports only those that outlast a survey.
+    /// The rivals that the log has last reported. It reports only those that a second check has found.
     logged_rivals: Vec<HistoryId>,
     stored_bytes: u64,
     /// The current error of each kind of [`Work`].
@@ -230,6 +229,13 @@ impl Archiving {
         // There is no history while this member is not the writer, or has not chosen a history yet.
         let Some(own) = self.status.lock().history else { return Ok(true) };
 
+        // A history that has vanished has no rivals, but nothing can be restored from it either.
+        // The writer notices that before it surveys the store.
+        if !archive::histories(store)?.contains(&own) {
+            self.request_survey();
+            return Ok(false);
+        }
+
         let served = self.surveys().served;
         let rivals = archive::rivals(store, own)?;
         Ok(self.note_rivals(own, served, rivals))
@@ -239,6 +245,10 @@ impl Archiving {
     pub async fn surveyed(&self) {
         // The wait cannot fail, because `self` has the sender.
         drop(self.surveys.subscribe().wait_for(|surveys| !surveys.is_due()).await);
+    }
+
+    fn request_survey(&self) {
+        self.surveys.send_modify(|surveys| surveys.requested += 1);
     }
 
     pub(crate) fn surveys(&self) -> Surveys {
@@ -384,11 +394,10 @@ impl Archiving {
 
         // The previous writer's last upload can arrive after this member has begun its history. The
         // two histories then compete, although they have the same log. A survey finds that out.
-        if rivals.iter().any(|rival| !status.rivals.contains(rival)) {
-            self.surveys.send_modify(|surveys| surveys.requested += 1);
-        }
+        let has_new_rival = rivals.iter().any(|rival| !status.rivals.contains(rival));
         status.rivals = rivals;
-        if self.surveys().is_due() {
+        if has_new_rival {
+            self.request_survey();
             return false;
         }
 
@@ -399,7 +408,7 @@ impl Archiving {
                 None => tracing::info!(%history, "a restore takes this cluster's history"),
             }
         }
-        true
+        !self.surveys().is_due()
     }
 
     /// Whether the last check found other archived logs that keep a restore from choosing this

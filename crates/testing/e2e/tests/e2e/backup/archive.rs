@@ -108,6 +108,18 @@ fn a_restored_cluster_starts_a_new_history_and_keeps_the_old_one() {
 }
 
 #[test]
+fn the_status_does_not_call_a_vanished_archive_safe() {
+    let mut site = Operator::archiving("archive-vanished", &[Program::Ours], |spec| spec);
+    site.wait_archived();
+    site.ok("mv $dir away");
+
+    // The member may have repaired the archive by the time that it responds.
+    if site.run("etcdctl archive status").code == 0 {
+        site.ok("restore");
+    }
+}
+
+#[test]
 fn a_deleted_archive_gets_a_new_base_snapshot() {
     let mut site = Operator::archiving("archive-deleted", &[Program::Ours], |spec| spec);
     site.wait_archived();
