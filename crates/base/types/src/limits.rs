@@ -142,8 +142,8 @@ pub const WATCH_PUBLISH_REVISIONS: usize = 8192;
 /// watchers get their events from the stored history instead.
 pub const WATCH_PUBLISH_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum number of events queued for one v2 watcher; etcd's limit is 100. Above it, the stream is
-/// closed, and the client watches again from the last index that it has seen. The queue uses very
-/// little memory, because the latest 1000 events are in memory anyway.
+/// closed, and the client watches again from the last index that it has seen. The queue usually
+/// takes little memory, because it shares its events with the store's history.
 pub const V2_WATCHER_EVENTS_MAX: usize = 1000;
 /// Number of events that may always be queued for one v2 watcher, whatever their size. It is equal
 /// to etcd's limit for the queue.

@@ -3,13 +3,13 @@
 
 use std::collections::VecDeque;
 
-use authors::{CHANGES_MAX, Reader, Series};
+use authors::{Authorship, CHANGES_MAX, Reader, Series};
 use bytes::Bytes;
 use mvcc::HistoryError;
-use proto::etch::{ChangesRequest, ChangesResponse, Place};
+use proto::etch::{Change, ChangesRequest, ChangesResponse, Place};
 use types::limits;
 use v2store::path::KEYS;
-use v2store::{Action, EventHead, event_rows};
+use v2store::{Action, Event, EventHead, event_rows};
 
 use crate::shared::Shared;
 use crate::v2_watch::history::EventRows;
@@ -73,8 +73,8 @@ pub fn list(
         rows.visit(|index, row| {
             let removed = removals.get(&index).copied();
             if let Some(key) = listed_key(request, EventHead::parse(row)?, removed, may_read) {
-                let event = event_rows::decode(index, row)?;
-                found.push_front((index, Bytes::copy_from_slice(key), event));
+                // A change has only the start of its value, so it is far smaller than its event.
+                found.push_front((index, change_of(key, index, &event_rows::decode(index, row)?)));
                 found.truncate(room);
             }
             Some(())
@@ -88,14 +88,10 @@ pub fn list(
             // The chunk had fewer than `room` matches, or none, so all of them are listed.
             _ => start,
         };
-        for (index, key, event) in found {
-            let exists =
-                !matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire);
-            // A directory has no value, and is listed with an empty value.
-            let value = event.node.value.as_deref().unwrap_or_default().as_bytes();
-            let is_created = event.prev_node.is_none();
-            let value = exists.then_some((value, is_created));
-            changes.push(authors::change(key, index, value, stamps.stamp(index)?));
+        for (index, change) in found {
+            let Authorship { unix_ms, cause, user, certificate, address } =
+                stamps.stamp(index)?.into();
+            changes.push(Change { unix_ms, cause, user, certificate, address, ..change });
         }
     }
 
@@ -108,6 +104,16 @@ pub fn list(
         next,
         compacted_revision: kept.start.saturating_sub(1).cast_signed(),
     })
+}
+
+/// Describes an event without its time and author.
+fn change_of(key: &[u8], index: u64, event: &Event) -> Change {
+    let exists =
+        !matches!(event.action, Action::Delete | Action::CompareAndDelete | Action::Expire);
+    // A directory has no value, and is listed with an empty value.
+    let value = event.node.value.as_deref().unwrap_or_default().as_bytes();
+    let is_created = event.prev_node.is_none();
+    authors::change(Bytes::copy_from_slice(key), index, exists.then_some((value, is_created)), None)
 }
 
 /// Returns the key under which an event is listed, or `None` if the event is not listed. `removed`

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use e2e::v3::typed::{self, with_prefix};
-use e2e::{Client, Cluster, Etcd, Program, eventually, http, v2};
+use e2e::{Client, Cluster, Etcd, Operator, Program, eventually, http, v2};
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchResponse};
 use types::EtcdError;
 
@@ -183,6 +183,20 @@ fn a_large_v2_value_is_rewritten_within_the_memory_and_watchers_find_each_versio
             assert!(event.contains(&format!(r#""node":{{"key":"/k","value":"{}""#, value(number))));
         }
         assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
+fn the_changes_of_a_large_v2_value_are_listed_within_the_memory() {
+    with_memory(MEMORY_KIB, || {
+        let mut site = Operator::start("v2-changes", 1, &[]);
+        for number in 0..70 {
+            let form = format!("value={number}-{}", "v".repeat(1_000_000));
+            http::form(site.cluster.member(0).client(), "PUT", "/v2/keys/k", &form).expect("a set");
+        }
+
+        assert_eq!(site.changes("unset ETCDCTL_API; etcdctl history --v2 /k", &["key"]).len(), 70);
+        assert_within_memory(site.cluster.member(0));
     });
 }
 
