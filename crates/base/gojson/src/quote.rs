@@ -16,12 +16,12 @@ pub fn quote(bytes: &[u8]) -> String {
 /// Appends the result of [`quote`].
 pub fn push_quoted(out: &mut String, bytes: &[u8]) {
     out.push('"');
-    // Validating the whole text is many times faster than splitting it into chunks.
     if let Ok(text) = str::from_utf8(bytes) {
         push_text(out, text);
     } else {
+        // In binary data, the runs without an escape are too short to be worth a search.
         for chunk in bytes.utf8_chunks() {
-            push_text(out, chunk.valid());
+            chunk.valid().chars().for_each(|c| push(out, c));
             chunk.invalid().iter().for_each(|byte| push_hex(out, u32::from(*byte)));
         }
     }
