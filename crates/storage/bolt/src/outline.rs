@@ -6,7 +6,7 @@
 //! Owns:       nothing.
 //! Uses:       `page`.
 //! Never:      accesses files.
-//! Invariants: an outline is made from a leaf whose own checksum has been verified.
+//! Invariants: an outline is made from a leaf whose own checksum, if it has one, has been verified.
 //! Source:     docs/decisions/0050-values-beyond-the-memory-budget.md.
 
 use std::ops::Range;
