@@ -148,7 +148,9 @@ impl Archive {
     /// Returns the time from the start of one round to that of the next.
     fn interval(&self, had_quorum: bool) -> Duration {
         let queue = &self.shared.archiving.queue;
-        if queue.fills_an_object() && self.writer.is_appending() {
+        // The first base of a history waits for its first segment.
+        let is_awaited = self.writer.lacks_segment() && queue.is_urgent();
+        if is_awaited || (queue.fills_an_object() && self.writer.is_appending()) {
             Duration::ZERO
         } else if !had_quorum {
             self.pace.backoff

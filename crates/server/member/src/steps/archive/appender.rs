@@ -89,7 +89,6 @@ impl Appender {
         } else if self.taken() < goal.index {
             Ok(self.take(log, goal))
         } else {
-            self.store_mark(goal)?;
             Ok(Appended::Fully)
         }
     }
@@ -201,7 +200,7 @@ impl Appender {
     /// Stores a [`Mark`], an empty object whose name says that the history is complete up to the
     /// goal's time, and deletes the earlier marks. Does nothing if the last segment or mark already
     /// has that time in its name.
-    fn store_mark(&mut self, goal: &Goal) -> Result<(), StoreError> {
+    pub(super) fn store_mark(&mut self, goal: &Goal) -> Result<(), StoreError> {
         // Without a quorum, this member cannot promise that the archive is complete up to any time.
         let Some(time) = goal.confirmed else { return Ok(()) };
         if time.unix_ms == self.end.until_ms {

@@ -68,6 +68,8 @@ struct Open {
     bases_written: u64,
     /// Whether the history had no segment when the writer chose it.
     is_new: bool,
+    /// Until this time, a history without a segment gets no base.
+    segment_awaited_until: Instant,
     /// Whether entries that had vanished from the store were already uploaded a second time. If a
     /// later scan finds entries missing, a new base is written instead. The flag stays set until
     /// the writer lists the histories again.
@@ -116,6 +118,11 @@ impl Writer {
 
     pub(super) fn is_appending(&self) -> bool {
         matches!(self.state, State::Appending(_))
+    }
+
+    /// Whether the writer appends to a history that has no segment yet.
+    pub(super) fn lacks_segment(&self) -> bool {
+        matches!(&self.state, State::Appending(open) if open.appender.group_len == 0)
     }
 
     /// Discards what the writer knows about the store, so that it lists the histories again. The
@@ -168,6 +175,11 @@ impl Writer {
                     self.reporter.appended(open.appender.end.index, entry_bytes);
                 }
                 Appended::Fully => {
+                    // Like a base, a mark without a segment would make the history compete.
+                    let is_scanning = matches!(open.chain, ChainState::Scanning(_));
+                    if open.appender.group_len > 0 || !is_scanning {
+                        open.appender.store_mark(goal)?;
+                    }
                     self.chooser.store_addresses(store)?;
                     open.claim_safe(&self.shared, goal);
                     return Ok(Then::Rest);
@@ -188,6 +200,10 @@ impl Writer {
         let State::Appending(open) = &self.state else { return None };
         match open.chain {
             _ if open.bases_written < self.reporter.bases_written => Some(now),
+            // Only a segment tells the next writer that this history has its log. With a base alone,
+            // the history would compete with that writer's for good. A new cluster has no request
+            // to put into a segment yet, but its members are about to publish themselves.
+            ChainState::Scanning(_) if self.lacks_segment() => Some(open.segment_awaited_until),
             ChainState::Scanning(_) | ChainState::Refilling => Some(now),
             ChainState::Intact { .. } if open.is_survey_due(&self.shared) => Some(now),
             ChainState::Intact { check_at, .. } => Some(check_at),
@@ -279,6 +295,7 @@ impl Open {
             has_refilled: false,
             bases_written,
             is_new: choice.tail.last.is_none(),
+            segment_awaited_until: shared.clock.now() + options.pace.backoff,
         }
     }
 
