@@ -72,7 +72,8 @@ fn position(bytes: &[u8], is_special: impl Fn(u8) -> bool) -> Option<usize> {
 
 /// Whether a character that begins with this byte may need an escape.
 fn may_need_escape(byte: u8) -> bool {
-    // A `match` would become branches, which keep the compiler from checking many bytes at once.
+    // `|` is used instead of `||` or `matches!`. Those compile to branches, and the compiler could
+    // then not vectorise the search in `position`.
     let is = |sign| byte == sign;
     (byte < b' ') | is(b'"') | is(b'\\') | is(b'<') | is(b'>') | is(b'&') | is(0xe2) | is(0xef)
 }

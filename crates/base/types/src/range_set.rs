@@ -31,8 +31,8 @@ impl RangeSet {
         }
     }
 
-    /// Whether the set contains all of some keys. `first_from` returns the first of them at or
-    /// after a key. It is called once for each interval that has any, not once for each key.
+    /// Whether the set contains every key of a sorted collection. `first_from(key)` must return the
+    /// collection's first key at or after `key`. It is called once per interval, not once per key.
     #[must_use]
     pub fn contains_all<'a>(&self, first_from: impl Fn(&[u8]) -> Option<&'a [u8]>) -> bool {
         let mut from: &[u8] = &[];

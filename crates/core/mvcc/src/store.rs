@@ -98,7 +98,8 @@ impl Store {
         let Self { current_revision, limits, .. } = *self;
         let compacted_revision = current_revision + 1;
         *self = Self { current_revision, compacted_revision, limits, ..Self::new() };
-        // Reads that have begun must fail too, and not end as if they had found all keys.
+        // A list that is in progress would find no further keys, and return an incomplete result.
+        // Raising `trimmed_revision` makes its next step fail instead.
         self.trimmed_revision = compacted_revision;
     }
 

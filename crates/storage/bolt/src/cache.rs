@@ -22,8 +22,8 @@ const BRANCH_BYTES_MAX: usize = 8 << 20;
 pub(crate) struct Cache {
     branches: BTreeMap<PageId, Page>,
     branch_bytes: usize,
-    /// The number of rows bounds the outlines. They take far less memory than the index of the same
-    /// rows, and a fixed limit would make lists slow in just the largest stores.
+    /// Outlines have no limit of their own. They take 8 bytes per row, far less than the key index
+    /// needs for the same row. A fixed limit would make lists slow in the largest stores.
     outlines: HashMap<PageId, Outline>,
 }
 

@@ -30,10 +30,10 @@ pub struct Cursor {
     last_leaf: Option<Leaf>,
     /// The last read from a leaf with an outline, which may have the next rows too.
     ahead: ReadAhead,
-    /// The leaf and the index of the row after the one that was last read through an outline.
-    /// `None` if that was the last row of its leaf.
+    /// Where the next lookup will be if the lookups follow the order of the file: a leaf, and the
+    /// index of a row in it. `None` stands for the first row of any leaf.
     next_row: Option<(PageId, usize)>,
-    /// How many lookups in a row have asked for the next row.
+    /// How many consecutive lookups have followed the order of the file.
     streak: usize,
 }
 

@@ -10,7 +10,7 @@ use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// Further conduits are closed after their use.
+/// Maximum number of unused conduits that are kept for reuse.
 const IDLE_CONDUITS_MAX: usize = 16;
 /// Backoff while no file descriptor is left for a conduit.
 const BACKOFF: Duration = Duration::from_millis(10);
@@ -42,7 +42,8 @@ impl Relay {
             let mut conduit = self.borrow().await;
             let filled = from.try_io(Interest::READABLE, || conduit.fill(from.as_fd()));
 
-            // After an error, the conduit may hold bytes of this connection, and is dropped.
+            // If sending fails, `?` drops the conduit. It must not be reused, because another
+            // connection would get the bytes that are left in it.
             let mut unsent = filled.as_ref().copied().unwrap_or(0);
             while unsent > 0 {
                 unsent -= to.async_io(Interest::WRITABLE, || conduit.drain(to.as_fd())).await?;

@@ -25,7 +25,8 @@ impl Conduit {
     /// If no file descriptor is left.
     pub fn new() -> io::Result<Self> {
         let (reader, writer) = io::pipe()?;
-        // Beyond the user's limit for all pipes, a small one only takes more calls.
+        // Enlarging fails once the user's pipes have reached the kernel's limit. The pipe then
+        // keeps its size, which only costs more system calls.
         let _ = fcntl(&writer, FcntlArg::F_SETPIPE_SZ(CAPACITY_BYTES.cast_signed()));
         Ok(Self { reader, writer })
     }

@@ -78,7 +78,8 @@ struct Status {
     /// The other archived logs (*histories*) in the same store that keep a restore from choosing
     /// this member's history.
     rivals: Vec<HistoryId>,
-    /// The rivals that the log has last reported. It reports only those that a second check has found.
+    /// The rivals named in the last log message. A rival is logged only once two checks have found
+    /// it, because a survey in between may show that it is harmless.
     logged_rivals: Vec<HistoryId>,
     stored_bytes: u64,
     /// The current error of each kind of [`Work`].

@@ -73,7 +73,8 @@ pub fn list(
         rows.visit(|index, row| {
             let removed = removals.get(&index).copied();
             if let Some(key) = listed_key(request, EventHead::parse(row)?, removed, may_read) {
-                // A change has only the start of its value, so it is far smaller than its event.
+                // An event holds whole values, which may be megabytes. A listed change holds only
+                // the first bytes, so the event is converted at once instead of being kept.
                 found.push_front((index, change_of(key, index, &event_rows::decode(index, row)?)));
                 found.truncate(room);
             }

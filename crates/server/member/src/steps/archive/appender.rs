@@ -29,7 +29,7 @@ pub(super) enum Appended {
     Nothing,
     /// A segment was stored, whose entries have this size before compression.
     Segment { entry_bytes: u64 },
-    /// The goal is reached.
+    /// No further segment is needed for the goal. The caller still has to store the goal's mark.
     Fully,
     /// The entry with this index could not be read from the log, so the history ends.
     Lost(LogIndex),

@@ -175,7 +175,9 @@ impl Writer {
                     self.reporter.appended(open.appender.end.index, entry_bytes);
                 }
                 Appended::Fully => {
-                    // Like a base, a mark without a segment would make the history compete.
+                    // The next writer recognises a history only by its last segment. If the history
+                    // had just a mark, a restore would take it for another cluster's. So the first
+                    // mark waits for a segment, as the first base does in `check_due`.
                     let is_scanning = matches!(open.chain, ChainState::Scanning(_));
                     if open.appender.group_len > 0 || !is_scanning {
                         open.appender.store_mark(goal)?;

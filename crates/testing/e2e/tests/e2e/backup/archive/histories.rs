@@ -32,7 +32,8 @@ fn a_wiped_member_neither_hides_nor_deletes_archived_data() {
 #[test]
 fn a_late_upload_of_the_previous_writer_does_not_compete() {
     let mut site = site("histories-late");
-    // The next writer knows nothing of the first history, whose objects are still on their way.
+    // Imitate slow uploads: hide the first history and the member's note of it, so that the
+    // restarted member begins a second history. The first one appears afterwards.
     let _ = site.cluster.member_mut(0).terminate();
     site.ok("mv $dir/$first late && rm ../m0.etcd/member/wal/archive-history.tmp");
     site.cluster.member_mut(0).restart();
