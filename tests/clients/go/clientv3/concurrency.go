@@ -71,9 +71,10 @@ func transfersKeepTheSum(ctx context.Context) {
 	for number, level := range []concurrency.Isolation{
 		concurrency.SerializableSnapshot, concurrency.Serializable, concurrency.RepeatableReads,
 	} {
-		// An STM reads its second key without a quorum, at the revision of the first. Another
-		// member might not have that revision yet.
+		// An STM reads without a quorum: its second key at the revision of the first, or with
+		// RepeatableReads both keys. So it stays with one member, which must have the puts above.
 		one := Connect(ctx, Members[number])
+		Equal(read(ctx, one, "stm/", clientv3.WithPrefix(), clientv3.WithKeysOnly()), "stm/from= stm/to=")
 		workers.Go(func() {
 			for range 10 {
 				Must(concurrency.NewSTM(one, transfer, concurrency.WithIsolation(level)))
