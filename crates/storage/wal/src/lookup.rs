@@ -130,9 +130,15 @@ impl Lookup {
         // scanned log has them too.
         let is_settled = |(index, term): (LogIndex, Term)| index >= last && term == settled;
         if !is_settled(self.last) {
-            self.scan(files, is_settled)?;
+            let scanned = self.scan(files, first..=last, is_settled)?;
             if !is_settled(self.last) {
                 return Ok(None);
+            }
+
+            // A follower that catches up asks for one range after another. The scan has then just
+            // passed exactly these entries, so they need not be read again.
+            if scanned.last().is_some_and(|entry| entry.index == last.0) {
+                return Ok(Some(scanned));
             }
         }
 
@@ -149,11 +155,15 @@ impl Lookup {
     }
 
     /// Scans until `is_done` returns true, the segment ends, or [`SCAN_STEP_BYTES`] were read.
+    /// Returns the consecutive entries from the start of `wanted` that this call has passed, and
+    /// that no later record has replaced.
     fn scan(
         &mut self,
         files: &Files<'_>,
+        wanted: RangeInclusive<LogIndex>,
         is_done: impl Fn((LogIndex, Term)) -> bool,
-    ) -> Result<(), WalError> {
+    ) -> Result<Vec<Entry>, WalError> {
+        let mut passed: Vec<Entry> = Vec::new();
         let began = self.scanned;
         let (last_index, _) = self.last;
         let segment = files.open(began.sequence, last_index)?;
@@ -171,6 +181,10 @@ impl Lookup {
             let index = LogIndex(entry.index);
             let term = Term(entry.term);
             let at = self.scanned;
+
+            // Without marks, a snapshot from the leader has replaced all earlier entries.
+            let valid = passed.partition_point(|earlier| earlier.index < entry.index);
+            passed.truncate(if self.marks.is_empty() { 0 } else { valid });
 
             // A read starts at a mark (a remembered file position) and expects consecutive entries
             // in one segment from there. So a new mark is needed at the start of a segment, and
@@ -200,8 +214,12 @@ impl Lookup {
 
             self.last = (index, term);
             self.scanned = Position { offset: reader.offset(), crc: reader.crc(), ..at };
+
+            if wanted.contains(&index) && index.0 - wanted.start().0 == passed.len() as u64 {
+                passed.push(entry);
+            }
         }
-        Ok(())
+        Ok(passed)
     }
 
     /// Forgets the positions of all scanned entries if `snapshot` came from the leader and replaced

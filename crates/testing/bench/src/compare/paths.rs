@@ -64,6 +64,13 @@ impl CpuMeter {
         Ok(Self { window, idle_ms_per_second, began: Instant::now(), usage: Usage::read(pids)? })
     }
 
+    /// Leaves out everything since the idle servers were measured, and begins again.
+    fn restart(self, pids: &[u32]) -> Result<Self> {
+        run::settle();
+        std::thread::sleep(self.window);
+        Ok(Self { began: Instant::now(), usage: Usage::read(pids)?, ..self })
+    }
+
     /// Returns the CPU time in ms.
     fn finish(self) -> Result<f64> {
         std::thread::sleep(self.window);

@@ -108,6 +108,9 @@ pub(in crate::compare) fn lagging_member(run: &Run) -> Result<Samples> {
     let large = PutRequest { value: vec![b'v'; MISSED_VALUE_BYTES].into(), ..Default::default() };
     Ok(run.rounds(|server| {
         let mut cluster = run.start(server, &Settings::new(3))?;
+
+        // Members keep dialling a stopped peer, which must not count as their idle load.
+        let meter = CpuMeter::start(run, &cluster.pids()[..2])?;
         cluster.stop_member(2)?;
         run.generate(async || {
             // The stopped member may have been the leader.
@@ -115,7 +118,7 @@ pub(in crate::compare) fn lagging_member(run: &Run) -> Result<Samples> {
             put_keys(&connect(&cluster).await?, puts, &large).await
         })?;
 
-        let meter = CpuMeter::start(run, &cluster.pids())?;
+        let meter = meter.restart(&cluster.pids())?;
         cluster.spawn(2, Affinity::Anywhere)?;
         large_store::wait_until_caught_up(run, &cluster, 2)?;
         Ok(sample_of([("OthersCpuMs", meter.finish()?)]))
