@@ -1,8 +1,8 @@
 //! The file system interface used by the log, the snapshots and the database engine.
 //!
-//! Owns:       nothing. The crate defines two traits with their value types, and the layout of a
-//!             data directory.
-//! Uses:       `std` only.
+//! Owns:       nothing. The crate defines two traits with their value types, the layout of a
+//!             data directory, and [`Spool`].
+//! Uses:       `bytes`.
 //! Never:      implements the traits; the crates `osdisk` (real files) and `simdisk` (simulated
 //!             ones) do that.
 //! Invariants: bytes are durable after `sync_data` returned `Ok`, and file names after `sync_dir`.
@@ -10,10 +10,15 @@
 //! Source:     internals/disk-formats.md for the two kinds of lock.
 
 mod paths;
+mod spool;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+use bytes::Bytes;
+
+pub use spool::Spool;
 
 pub use paths::Paths;
 
@@ -164,6 +169,25 @@ pub trait BlockFile: Send + Sync {
     /// the device. It may always return 0.
     fn read_cached_at(&self, _offset: u64, _buf: &mut [u8]) -> usize {
         0
+    }
+
+    /// Like [`BlockFile::read_all`], but maps a real file, so that it takes only page cache. The
+    /// file must not be changed while the result exists.
+    ///
+    /// # Errors
+    /// File system errors.
+    fn map(&self) -> io::Result<Bytes> {
+        self.read_all()
+    }
+
+    /// Reads the whole file.
+    ///
+    /// # Errors
+    /// File system errors.
+    fn read_all(&self) -> io::Result<Bytes> {
+        let mut bytes = vec![0; usize::try_from(self.len()?).map_err(io::Error::other)?];
+        self.read_exact_at(0, &mut bytes)?;
+        Ok(bytes.into())
     }
 
     /// Writes all of `data` at `offset`; the file grows if needed.

@@ -37,6 +37,16 @@ pub fn push_string(out: &mut String, text: &str) {
     out.push('"');
 }
 
+/// Returns an upper bound for the size of `text` with the escapes of [`push_string`].
+#[must_use]
+pub fn escaped_bytes_max(text: &str) -> usize {
+    let added = |byte: u8| {
+        let has_short_escape = (byte == b'"') | (byte == b'\\') | (byte == b'\n');
+        u8::from(may_need_escape(byte)) * if has_short_escape { 1 } else { 5 }
+    };
+    text.len() + text.bytes().map(|byte| usize::from(added(byte))).sum::<usize>()
+}
+
 /// Appends `text`. The characters whose first byte `is_special` accepts go through `push_special`.
 #[inline]
 fn push_escaping(

@@ -26,7 +26,7 @@ pub use linux::*;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 pub use portable::*;
 pub use posix::{
-    cpu_time, is_any_pending, is_ignored, is_in_group, reap_child, report_id_before_exec,
+    cpu_time, is_any_pending, is_ignored, is_in_group, map_file, reap_child, report_id_before_exec,
 };
 pub use write_back::WriteBack;
 

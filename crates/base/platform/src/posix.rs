@@ -1,8 +1,9 @@
-//! Calls that work alike on all systems. The `unsafe` ones have no wrapper in `nix` for macOS.
+//! Calls that work alike on all systems. The `unsafe` ones have no safe wrapper for macOS.
 
 #![expect(unsafe_code, reason = "see the module's header")]
 
-use std::io::{PipeWriter, Write as _};
+use std::fs::File;
+use std::io::{self, BufReader, PipeWriter, Seek as _, Write as _};
 use std::mem::MaybeUninit;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -17,6 +18,20 @@ use nix::time::ClockId;
 #[must_use]
 pub fn cpu_time() -> Duration {
     ClockId::CLOCK_PROCESS_CPUTIME_ID.now().map_or(Duration::ZERO, Duration::from)
+}
+
+/// Maps a whole file for reading. The file must not be changed while the result exists.
+///
+/// # Errors
+/// If the file cannot be read or mapped.
+pub fn map_file(mut file: &File) -> io::Result<impl AsRef<[u8]> + Send + use<>> {
+    // A failed read of a mapped page kills the process. An ordinary read reports the error instead.
+    file.rewind()?;
+    io::copy(&mut BufReader::with_capacity(256 << 10, file), &mut io::sink())?;
+
+    // SAFETY: the files of a data directory that are mapped are written once, and afterwards only
+    // renamed or deleted.
+    unsafe { memmap2::Mmap::map(file) }
 }
 
 /// Returns whether this process ignores `signal`.

@@ -142,17 +142,12 @@ pub const WATCH_PUBLISH_REVISIONS: usize = 8192;
 /// watchers get their events from the stored history instead.
 pub const WATCH_PUBLISH_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum number of events queued for one v2 watcher; etcd's limit is 100. Above it, the stream is
-/// closed, and the client watches again from the last index that it has seen. The queue usually
-/// takes little memory, because it shares its events with the store's history.
+/// closed, and the client watches again from the last index that it has seen.
 pub const V2_WATCHER_EVENTS_MAX: usize = 1000;
-/// Number of events that may always be queued for one v2 watcher, whatever their size. It is equal
-/// to etcd's limit for the queue.
-pub const V2_WATCHER_EVENTS_SURE: usize = 100;
-/// Maximum size in bytes of the keys and values queued for one v2 watch stream. Above it, the
-/// stream is closed at the next event. The events of one log entry are counted together, after the
-/// last of them.
-pub const V2_WATCHER_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Number of v2 events that may be queued for a watcher above its other limits, if they come from
+/// Bytes of keys and values that may wait in memory for one v2 watcher, even if other watchers have
+/// used up the memory for unread events. The watcher reads further events from the database.
+pub const V2_WATCHER_BYTES_SURE: usize = 32 * 1024;
+/// Number of v2 events that may be queued for a watcher above its limit, if they come from
 /// one log entry or one received snapshot. They are allowed because the client cannot read while
 /// they are queued. A stream with more events is closed.
 pub const V2_WATCHER_BURST_MAX: usize = 1024;

@@ -16,11 +16,8 @@ use crate::machine::Machine;
 
 /// The memory of a lease without its keys: its entry in the table, and its deadline on the leader.
 const LEASE_BYTES: usize = 400;
-/// While a snapshot is installed, the v2 tree exists as the old tree, as the snapshot's JSON, as the
-/// tree from that JSON, and as the tree from the database.
-const V2_COPIES: usize = 4;
-/// The newest v2 events may take 1/32 of the keys' memory. A snapshot has them too, so they have as
-/// many copies as the tree.
+/// The newest v2 events may take 1/32 of the keys' memory. A snapshot has them too, as JSON that
+/// can be six times as large.
 const RECENT_V2_DIVISOR: usize = 32;
 
 /// What a write may add to the memory of the keys.
@@ -48,12 +45,14 @@ impl Addition {
     /// Returns `None` for reads, deletes and renewals, and for changes of users and members.
     #[must_use]
     pub fn of_v2(request: &V2Request) -> Option<Self> {
-        let is_renewal = request.refresh == Some(true);
-        if is_renewal || !request.path.starts_with(v2store::path::KEYS) {
+        if !request.path.starts_with(v2store::path::KEYS) {
             return None;
         }
 
+        // With `prevExist=false`, a refresh creates its key.
+        let is_renewal = request.refresh == Some(true) && request.prev_exist != Some(false);
         match request.method.as_str() {
+            "PUT" if is_renewal => None,
             "PUT" => Some(Self::V2Put(request.path.clone())),
             "POST" => Some(Self::V2Post),
             _ => None,
@@ -73,7 +72,18 @@ impl Machine {
     #[must_use]
     pub fn key_bytes(&self) -> usize {
         let leases = self.leases().ids().len();
-        self.kv.index_bytes() + leases * LEASE_BYTES + self.v2.tree_bytes() * V2_COPIES
+        self.kv.index_bytes() + leases * LEASE_BYTES + self.v2.tree_bytes()
+    }
+
+    /// Makes v3 values give way to the v2 tree, as they do to v3 keys. Visits at most `keys_max`
+    /// keys.
+    #[inline]
+    pub(crate) fn make_room_for_v2(&mut self, keys_max: usize) {
+        // The allocator keeps the memory of scattered values until nearly all of them are gone. The
+        // tree counts twice, so that this happens well before the tree has reached its limit.
+        let limits = self.settings.store;
+        let total_bytes = limits.total_bytes.saturating_sub(2 * self.v2.tree_bytes());
+        self.kv.shrink_to(mvcc::Limits { total_bytes, ..limits }, keys_max);
     }
 
     /// Whether a write may create a key that does not exist now.

@@ -324,16 +324,17 @@ impl Machine {
         &self.settings
     }
 
-    /// Frees the v3 keys of a machine that is about to be replaced; see
-    /// [`mvcc::Store::discard_keys`].
+    /// Frees the keys of a machine that is about to be replaced. Afterwards reads of keys fail.
     pub fn discard_keys(&mut self) {
         self.kv.discard_keys();
+        self.v2.discard_keys();
+        self.leases.write().detach_all();
     }
 
     /// Sets [`Settings::store`] for all later writes.
     pub fn set_store_limits(&mut self, limits: mvcc::Limits) {
         self.settings.store = limits;
-        self.kv.set_limits(limits);
+        self.make_room_for_v2(0);
     }
 
     /// Sets the size in bytes of the v3 buckets in the database of this member. It is compared with

@@ -57,7 +57,7 @@ impl Machine {
     pub fn restore(
         source: &dyn Source,
         settings: Settings,
-        base: SnapshotBase,
+        mut base: SnapshotBase,
     ) -> Result<(Self, Restored), FatalError> {
         let mut restored = Restored::default();
         let auth = restore_auth(source, &mut restored)?;
@@ -79,7 +79,8 @@ impl Machine {
         // up-to-date v2 rows prove that etch wrote the database last, so the member rows can be
         // trusted too.
         let replay_from = Position { index: base.index, term: base.term };
-        let stored = v2::restore_stored_tree(source, &settings, consistent, &base, &mut restored)?;
+        let stored =
+            v2::restore_stored_tree(source, &settings, consistent, &mut base, &mut restored)?;
         let trust = Trust { consistent, v2: stored.is_some() };
         let mut cluster = restore_cluster(source, &settings, &base, trust, &mut restored)?;
 
@@ -133,6 +134,7 @@ impl Machine {
             settings,
         };
 
+        machine.make_room_for_v2(usize::MAX);
         machine.complete(source, &mut restored)?;
         Ok((machine, restored))
     }

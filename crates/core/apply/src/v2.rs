@@ -23,7 +23,10 @@ use proto::raftpb::Entry;
 use proto::v2_request::V2Request;
 use types::{Bucket, ClusterId, LogIndex, Op, V2Code, V2Error};
 use v2store::event_rows::{self, row_key};
-use v2store::{Event, EventLog, History, Lifetime, RowChange, Stats, Store, event_log, history};
+use v2store::{
+    Event, EventLog, History, Lifetime, RowChange, RowError, Stats, Store, TreeBuilder, event_log,
+    history,
+};
 
 use crate::cluster::Stage;
 use crate::contract::{Applied, FatalError, Reply, Restored, Settings, SnapshotBase, Source};
@@ -84,6 +87,10 @@ impl Machine {
             let result = add_results(outcome, &mut self.v2_events, applied);
             applied.reply = Some(Reply::V2(result.map(Box::new).map_err(Box::new)));
             self.v2.trim_history(recent_v2_bytes_max(&self.settings));
+
+            // A v3 value that can be dropped has at least some tens of bytes. So a search of one key
+            // for each byte of the entry keeps up with the tree.
+            self.make_room_for_v2(entry.data.len());
         }
         Ok(())
     }
@@ -164,12 +171,12 @@ pub(crate) struct StoredTree {
 /// Returns `None` if the caller must rebuild the tree from the raft snapshot (`base`) and the log.
 /// A rebuild is needed if the tree's rows cannot be trusted, for example because they were written
 /// at an earlier log entry than the rest of the database. A rebuild is also chosen, where possible,
-/// if the event history is missing.
+/// if the event history is missing. Otherwise `base` may lose the clients' keys.
 pub(crate) fn restore_stored_tree(
     source: &dyn Source,
     settings: &Settings,
     consistent: Position,
-    base: &SnapshotBase,
+    base: &mut SnapshotBase,
     restored: &mut Restored,
 ) -> Result<Option<StoredTree>, FatalError> {
     let Some(position) = trusted_position(source, settings.cluster_id, consistent)? else {
@@ -186,12 +193,21 @@ pub(crate) fn restore_stored_tree(
         return Ok(None);
     }
 
-    // The rows can be compared with the snapshot only if both are at the same log entry.
-    let tree = restore_tree(source, position)?;
-    if base.index == consistent.index && base.v2.as_ref().is_some_and(|other| *other != tree) {
-        restored.notes.push(V2_ROWS_DIFFER.to_owned());
-        return Ok(None);
-    }
+    // Two trees may not fit into memory. So the snapshot's tree is either used, or freed first. It
+    // can be compared with the rows only if both are at the same log entry.
+    let tree = match &mut base.v2 {
+        Some(tree) if base.index == consistent.index => {
+            if !has_rows_of(source, tree, position)? {
+                restored.notes.push(V2_ROWS_DIFFER.to_owned());
+                return Ok(None);
+            }
+            tree.clone()
+        }
+        older => {
+            older.iter_mut().for_each(Store::discard_keys);
+            restore_tree(source, position)?
+        }
+    };
 
     Ok(Some(match stored_history {
         Some((events, stats, newest)) => {
@@ -219,13 +235,24 @@ fn trusted_position(
 
 /// Builds the v2 tree from database rows that are trusted.
 fn restore_tree(source: &dyn Source, position: V2Position) -> Result<Store, FatalError> {
-    let mut rows = Vec::new();
-    visit_rows(source, Bucket::V2, |key, value| {
-        rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+    let corrupt = |error: RowError| bad_row(Bucket::V2, error.path.as_bytes(), error.to_string());
+    let mut builder = TreeBuilder::new(position.v2_index).map_err(corrupt)?;
+    visit_rows(source, Bucket::V2, |key, row| builder.push(key, row).map_err(corrupt))?;
+    Ok(builder.finish())
+}
+
+/// Whether the database has exactly the rows of `tree`.
+fn has_rows_of(
+    source: &dyn Source,
+    tree: &Store,
+    position: V2Position,
+) -> Result<bool, FatalError> {
+    let mut comparison = tree.compare_rows();
+    visit_rows(source, Bucket::V2, |key, row| {
+        comparison.push(key, row);
         Ok(())
     })?;
-    Store::from_rows(rows, position.v2_index)
-        .map_err(|error| bad_row(Bucket::V2, error.path.as_bytes(), error.to_string()))
+    Ok(comparison.is_equal() && tree.index() == position.v2_index)
 }
 
 /// The v2 event history as read from the database: the range of stored events, the saved operation

@@ -137,6 +137,11 @@ impl Table {
         true
     }
 
+    /// Detaches all keys, to free their memory before the table is replaced.
+    pub fn detach_all(&mut self) {
+        self.leases.values_mut().for_each(|lease| lease.keys.clear());
+    }
+
     /// Applies the lease changes of a write, given as key, old lease and new lease, where 0 means
     /// none. Leases that no longer exist (they are being revoked) are skipped.
     pub fn reattach(&mut self, changes: &[(Bytes, LeaseId, LeaseId)]) {

@@ -4,15 +4,18 @@
 //! ```text
 //! compact(at) -> scheduledCompactRev      new reads of revisions before `at` are refused;
 //!                                         reads in progress continue until the first step
-//! compact_step(rows <= at)* -> deletions  the index forgets exactly the rows that are deleted
+//! compact_step(rows <= at)* -> deletions  the index forgets the deleted puts, and their tombstones
 //! compact_finish(at) -> finishedCompactRev
 //! ```
+//!
+//! The row of a tombstone at exactly `at` stays, because a watch may still start there. The index
+//! does not keep it, or deleting keys and compacting would free no memory.
 //!
 //! Owns:       nothing.
 //! Uses:       `store`, `key_entry`, `types`.
 //! Never:      walks through the whole index.
-//! Invariants: after each step, the index in memory and the rows in the database agree, so an
-//!             interrupted compaction resumes after a restart.
+//! Invariants: after each step, the index is what a restart would build from the rows, so an
+//!             interrupted compaction can resume.
 //! Source:     etcd's v3 API, internals/disk-formats.md, internals/peer-protocol.md.
 
 use bytes::Bytes;
@@ -65,7 +68,7 @@ impl Store {
 
         let due = rows.iter().filter(|(revision, ..)| revision.main <= at);
         due.filter_map(|(revision, tombstone, key)| {
-            let mut is_kept = false;
+            let mut is_kept = is_tombstone_at(*revision, *tombstone, at);
             if key.is_empty() && !tombstone {
                 // Restoring a snapshot with `--bump-revision` writes a row without a key, only to
                 // raise the revision. These rows are listed in `raises` instead of the index. They
@@ -74,10 +77,11 @@ impl Store {
                 self.raises.retain(|raise| is_kept || raise != revision);
             } else {
                 self.index.retain(key, |entry| {
-                    is_kept = entry.kept_by_compaction(at) == Some(*revision);
-                    // `forget` returns false if this row is the key's last one. `retain` then
-                    // removes the key from the index.
-                    is_kept || entry.forget(*revision)
+                    is_kept =
+                        entry.kept_by_compaction(at).map_or(is_kept, |kept| kept == *revision);
+                    // These calls return false if the key has no later change. `retain` then removes
+                    // the key from the index.
+                    is_kept || entry.forget(*revision) && entry.forget_leading_tombstone()
                 });
             }
 
@@ -86,12 +90,19 @@ impl Store {
         .collect()
     }
 
-    /// Whether a compaction at revision `at` keeps the row of `key` at `revision`.
+    /// Whether a compaction at revision `at` keeps a row of `key`. `row` is the row's revision, and
+    /// whether it is a tombstone.
     #[must_use]
-    pub fn compaction_keeps(&self, key: &[u8], revision: RevKey, at: Revision) -> bool {
-        revision.main > at
-            || self.index.get(key).and_then(|entry| entry.kept_by_compaction(at)) == Some(revision)
-            || key.is_empty() && self.raise_at(at) == Some(revision)
+    pub fn compaction_keeps(&self, key: &[u8], row: (RevKey, bool), at: Revision) -> bool {
+        let (revision, is_tombstone) = row;
+        if revision.main > at || key.is_empty() && self.raise_at(at) == Some(revision) {
+            return true;
+        }
+
+        match self.index.get(key).and_then(|entry| entry.kept_by_compaction(at)) {
+            Some(kept) => kept == revision,
+            None => is_tombstone_at(revision, is_tombstone, at),
+        }
     }
 
     /// How far the store must be compacted to free the row of `key` at `revision`: the lowest
@@ -102,11 +113,15 @@ impl Store {
     /// current revision, although only a compaction after the next write can delete the tombstone.
     #[must_use]
     pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
-        // The index lacks the row if a compaction deleted the row after the caller read it. The
-        // index also lacks the rows without a key that `--bump-revision` writes. For those rows the
-        // result is always `None`, even if a compaction would delete them.
-        let entry = self.index.get(key)?;
-        let position = entry.newest_at(revision.main)?;
+        // The index lacks the tombstones that the last compaction has kept, and the next one deletes
+        // them. It also lacks a row that was deleted after the caller read it, and the rows without
+        // a key that `--bump-revision` writes. For those rows the result is `None`.
+        let found = self.index.get(key).and_then(|it| Some((it, it.newest_at(revision.main)?)));
+        let Some((entry, position)) = found else {
+            let is_kept_tombstone = revision.main == self.compacted_revision && !key.is_empty();
+            let at = self.compacted_revision + 1;
+            return (is_kept_tombstone && at <= self.current_revision).then_some(at);
+        };
         let change = entry.change(position);
 
         let at = if change.revision() != revision {
@@ -145,6 +160,11 @@ impl Store {
         self.finished_compaction = self.finished_compaction.max(at.min(self.compacted_revision));
         vec![put_marker(FINISHED, self.finished_compaction)]
     }
+}
+
+/// Decides whether a compaction at `at` keeps a row of a key for which the index knows no kept row.
+fn is_tombstone_at(revision: RevKey, is_tombstone: bool, at: Revision) -> bool {
+    is_tombstone && revision.main == at
 }
 
 /// The key of a row in the `key` bucket.

@@ -32,6 +32,7 @@ use types::{KeyRange, RevKey, Revision};
 use crate::deleted_key::DeletedKey;
 use crate::key_entry::KeyEntry;
 use crate::latest::Latest;
+use crate::limits::{weight, within_weight};
 use crate::store::Store;
 use crate::tree::Wanted;
 use crate::txn::Outcome;
@@ -114,21 +115,24 @@ impl Store {
         self.index.count(from, until).saturating_sub(listed)
     }
 
-    /// Returns the first `keys_max` live keys of a range.
-    pub(crate) fn live_keys(&self, range: &KeyRange, keys_max: usize) -> Vec<Bytes> {
+    /// Returns the live keys of a range, or `None` if their [`weight`] is above `weight_max`.
+    pub(crate) fn live_keys(&self, range: &KeyRange, weight_max: usize) -> Option<Vec<Bytes>> {
         let is_live = |entry: &&KeyEntry| self.live(entry).is_some();
+        let mut left = weight_max;
+        let take = |entry: &KeyEntry| {
+            left = left.checked_sub(weight(entry.key()))?;
+            Some(copy_key(entry))
+        };
 
         if self.unfinished_delete().is_none() {
-            let entries = self.entries(range, None, Wanted::LIVE);
-            return entries.filter(is_live).take(keys_max).map(copy_key).collect();
+            return self.entries(range, None, Wanted::LIVE).filter(is_live).map(take).collect();
         }
 
         // The ranges of unfinished deletes may have millions of keys that are still in the index
         // but count as deleted. To avoid visiting them, only the gaps between those ranges are
         // searched.
         let gaps = self.deletions.gaps(range);
-        let entries = gaps.iter().flat_map(|gap| self.entries_in(gap));
-        entries.filter(is_live).take(keys_max).map(copy_key).collect()
+        gaps.iter().flat_map(|gap| self.entries_in(gap)).filter(is_live).map(take).collect()
     }
 
     fn entries_in<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a KeyEntry> {
@@ -250,15 +254,15 @@ impl Store {
     /// revision of the first key's tombstone. The caller has removed `part` from `self.deletions`;
     /// the remaining keys are inserted there again.
     fn take_first(&mut self, mut part: Part) -> (RevKey, Vec<Bytes>) {
-        // With a limit of zero, the delete would never finish.
-        let keys_max = self.limits.keys_at_once.max(1);
+        let mut fits = within_weight(self.limits.keys_at_once);
         let (skipped, keys) = match &mut part.keys {
-            Keys::List(list) => list.take_first(keys_max),
+            Keys::List(list) => list.take_first(fits),
             Keys::Span(span) => {
                 // Entries that already have tombstones count towards the limit too, because
                 // visiting them also takes time. No key of the span still waits in a lease's
                 // list: that list would belong to an earlier delete, whose steps come first.
-                let entries: Vec<_> = self.entries_in(span).take(keys_max).collect();
+                let entries: Vec<_> =
+                    self.entries_in(span).take_while(|entry| fits(entry.key())).collect();
                 let last = entries.last().expect("a part has a live key");
                 let rest = KeyRange::successor(last.key());
 

@@ -8,6 +8,7 @@
 use std::ops::Bound;
 
 use crate::key_entry::KeyEntry;
+use crate::limits::Limits;
 use crate::store::Store;
 use crate::tree::Wanted;
 
@@ -26,6 +27,14 @@ pub(crate) struct Sweep {
 }
 
 impl Store {
+    /// Sets new limits, and drops values that exceed them. Visits at most `keys_max` keys; later
+    /// calls and writes continue from there.
+    #[inline]
+    pub fn shrink_to(&mut self, limits: Limits, keys_max: usize) {
+        self.limits = limits;
+        self.evict(limits.beside_index(self.index.bytes()).memory_bytes, keys_max);
+    }
+
     /// Drops values until the pairs take at most `bytes_max`. Visits at most `keys_max` keys, and
     /// continues after them in the next call.
     #[inline]

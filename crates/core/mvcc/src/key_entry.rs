@@ -40,8 +40,6 @@ const CHAIN_BYTES: usize = 176;
 const CHANGE_BYTES: usize = 24;
 /// A lease has a copy of each of its keys, in a set.
 const ATTACHMENT_BYTES: usize = 64;
-/// While a snapshot is installed, the old and the new leases exist together.
-const ATTACHMENT_COPIES: usize = 2;
 
 /// The create revision and the version of a key at one of its revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -108,7 +106,7 @@ impl tree::Entry for KeyEntry {
             }
         };
         let attachment = if has_lease { ATTACHMENT_BYTES + key_bytes } else { 0 };
-        own + history + attachment * ATTACHMENT_COPIES
+        own + history + attachment
     }
 }
 
@@ -390,6 +388,19 @@ impl KeyEntry {
         }
         self.normalise();
         true
+    }
+
+    /// Removes the first change if it is a tombstone, because no read needs a tombstone that has no
+    /// put before it. Returns `false` if nothing would be left, as [`KeyEntry::forget`] does.
+    #[inline]
+    pub(crate) fn forget_leading_tombstone(&mut self) -> bool {
+        // The most common form has only a put, and decoding it would be slow.
+        if let Self::Single { .. } = self {
+            return true;
+        }
+
+        let first = self.change(0);
+        !first.is_tombstone() || self.forget(first.revision())
     }
 
     /// Returns the entry and leaves an empty placeholder, which must be overwritten or dropped.

@@ -10,6 +10,26 @@ const SMALL_RESERVE_DIVISOR: usize = 4;
 /// dropped, which saves no memory.
 const LEFT_MIN_BYTES: usize = 1 << 20;
 
+/// A key counts once more for each of these bytes; see [`weight`].
+const WEIGHT_BYTES: usize = 512;
+
+/// Returns how many keys a key counts as in a delete, which makes several copies of it.
+#[inline]
+pub(crate) fn weight(key: &[u8]) -> usize {
+    1 + key.len() / WEIGHT_BYTES
+}
+
+/// Returns a predicate for `take_while` that accepts keys up to a total [`weight`] of `weight_max`.
+/// It always accepts the first key, or a step could make no progress.
+pub(crate) fn within_weight(weight_max: usize) -> impl FnMut(&[u8]) -> bool {
+    let mut total = 0_usize;
+    move |key| {
+        let is_first = total == 0;
+        total += weight(key);
+        is_first || total <= weight_max
+    }
+}
+
 /// The limits of one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -23,8 +43,11 @@ pub struct Limits {
     /// The memory that a [restore](crate::Restorer) may use to sort rows, in addition to the index
     /// that it builds. With less memory, a restore is slower.
     pub sort_bytes: usize,
+    /// The most memory that a restore fills with messages. It cannot know yet how much the index
+    /// will need, and the allocator may keep the memory of values that have to go again.
+    pub restored_bytes: usize,
     /// A request that deletes more keys than this is normally carried out in steps of this many
-    /// keys; see [`Store::delete_step`](crate::Store::delete_step).
+    /// keys; see [`Store::delete_step`](crate::Store::delete_step). A long key counts as several.
     ///
     /// The same number limits, roughly, how many keys the range operations of a writing transaction
     /// visit in total while the transaction is applied. The remaining keys are [read
@@ -38,6 +61,7 @@ impl Limits {
         memory_bytes: usize::MAX,
         total_bytes: usize::MAX,
         sort_bytes: usize::MAX,
+        restored_bytes: usize::MAX,
         keys_at_once: usize::MAX,
     };
 
@@ -54,6 +78,11 @@ impl Limits {
     #[must_use]
     pub fn bulk_bytes(self) -> usize {
         self.memory_bytes - self.memory_bytes / SMALL_RESERVE_DIVISOR
+    }
+
+    /// The memory that a restore may fill with messages.
+    pub(crate) fn restore_bytes(self) -> usize {
+        self.bulk_bytes().min(self.restored_bytes)
     }
 
     /// Whether the value of a new pair of `len` bytes may stay in memory. `held_bytes` is the size

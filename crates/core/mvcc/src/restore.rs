@@ -91,6 +91,9 @@ pub struct Run {
     /// The memory that the rows take apart from their pairs, and the limit for both together.
     overhead_bytes: usize,
     bytes_max: usize,
+    /// Whether that limit was reached. A sort may free some memory again, but the run must still be
+    /// folded, or such runs would pile up.
+    is_full: bool,
     /// The position in `items` at which the next value is dropped if memory runs out. The items
     /// before this position have been handled already.
     without_values: usize,
@@ -166,9 +169,10 @@ impl Restorer {
     fn fold(&mut self) {
         let entries = merge_runs(std::mem::take(&mut self.runs));
         let Store { index, held_bytes, limits, .. } = &mut self.store;
-        let values_bytes_max = limits.beside_index(index.bytes()).bulk_bytes();
+        let values_bytes_max = limits.beside_index(index.bytes()).restore_bytes();
 
         if index.len() == 0 {
+            let entries = entries.filter_map(as_first_entry);
             *index = Tree::from_sorted(entries.inspect(|entry| *held_bytes += entry.held_bytes()));
             return;
         }
@@ -183,7 +187,7 @@ impl Restorer {
 
             entry.key().clone_into(&mut key);
             index.upsert(&key, |slot| {
-                let Some(older) = slot else { return (Some(entry), ()) };
+                let Some(older) = slot else { return (as_first_entry(entry), ()) };
                 *held_bytes -= older.held_bytes();
                 older.append(entry);
                 (None, ())
@@ -252,9 +256,10 @@ impl Run {
             is_sorted: true,
             names_leases: false,
             held_bytes: 0,
-            held_bytes_max: limits.bulk_bytes() / count,
+            held_bytes_max: limits.restore_bytes() / count,
             overhead_bytes: 0,
             bytes_max: limits.sort_bytes / count,
+            is_full: false,
             without_values: 0,
         }
     }
@@ -263,7 +268,7 @@ impl Run {
     /// [`Restorer::add`], and begin a new run.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.held_bytes + self.overhead_bytes > self.bytes_max
+        self.is_full
     }
 
     /// Adds the next row: its revision, whether it is a tombstone, and its value.
@@ -323,6 +328,7 @@ impl Run {
         if self.items.len() - self.sorted >= CHUNK_ROWS {
             self.sort_chunk();
         }
+        self.is_full |= self.held_bytes + self.overhead_bytes > self.bytes_max;
         Ok(())
     }
 
@@ -379,6 +385,12 @@ impl Run {
         }
         prefix.truncate(len);
     }
+}
+
+/// Prepares the entry with the oldest changes of its key for the index. Like a compaction, this
+/// leaves out a tombstone whose put is gone.
+fn as_first_entry(mut entry: KeyEntry) -> Option<KeyEntry> {
+    entry.forget_leading_tombstone().then_some(entry)
 }
 
 /// Returns the entries of all runs in key order, with those of the same key joined.

@@ -65,15 +65,15 @@ impl Store {
             changes
                 .take_while(|change| change.main > since)
                 .filter(|change| change.revision() < before)
-                .filter(|change| !change.is_tombstone() || change.main >= self.compacted_revision)
+                .filter(|change| !change.is_tombstone() || change.main > self.compacted_revision)
                 .all(|change| visit(entry.key(), change.revision(), change.is_tombstone()));
         }
         last
     }
 
     /// Returns up to `changes_max` changes of a key before the revision `before`, newest first.
-    /// Changes older than the compacted revision are omitted, except the put that is still visible
-    /// at the compacted revision.
+    /// Changes up to the compacted revision are omitted, except the put that is still visible at
+    /// that revision.
     #[must_use]
     pub fn changes_of(&self, key: &[u8], before: Revision, changes_max: usize) -> Vec<KeyChange> {
         let Some(entry) = self.index.get(key) else { return Vec::new() };
@@ -90,7 +90,7 @@ impl Store {
         let unfinished = self.pending_tombstone(entry).map(|at| at.main).filter(|at| *at < before);
         (unfinished.map(|at| (at, true)).into_iter().chain(changes))
             .map(|(revision, is_delete)| KeyChange { revision, is_delete })
-            .filter(|change| !change.is_delete || change.revision >= self.compacted_revision)
+            .filter(|change| !change.is_delete || change.revision > self.compacted_revision)
             .take(changes_max)
             .collect()
     }

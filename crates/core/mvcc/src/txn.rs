@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
-use types::{EtcdError, KeyRange, LeaseId, Op, Revision};
+use types::{EtcdError, LeaseId, Op, Revision};
 
 use crate::history::{History, HistoryError, LeaseView};
 use crate::kv::{KvView, Pair};
@@ -164,8 +164,7 @@ impl Store {
     pub fn delete_range(&mut self, request: &DeleteRangeRequest) -> Outcome<DeleteReply> {
         let mut writer = Writer::new(self);
         // Only a transaction can both delete a range and put a key in that range.
-        let has_put = |_: &KeyRange| false;
-        let reply = writer.delete_range(request, &has_put);
+        let reply = writer.delete_range(request, &BTreeSet::new);
         writer.commit(reply)
     }
 
@@ -327,13 +326,13 @@ struct Path<'a> {
 }
 
 impl Path<'_> {
-    /// Whether this branch, or a branch nested in it, puts a key in `range`.
-    fn puts_into(&self, range: &KeyRange) -> bool {
-        let is_inside = |op: &RequestOp| match &op.request {
-            Some(Request::RequestPut(put)) => range.contains(&put.key),
-            _ => false,
-        };
-        self.ops.iter().any(is_inside) || self.nested.iter().any(|path| path.puts_into(range))
+    /// Returns the keys that this branch and the branches nested in it put.
+    fn put_keys(&self) -> BTreeSet<Bytes> {
+        let own = self.ops.iter().filter_map(|op| match &op.request {
+            Some(Request::RequestPut(put)) => Some(put.key.clone()),
+            _ => None,
+        });
+        own.chain(self.nested.iter().flat_map(Self::put_keys)).collect()
     }
 }
 
@@ -353,7 +352,7 @@ fn execute(
             Some(Request::RequestRange(range)) => OpReply::Range(writer.range(range)?),
             Some(Request::RequestPut(put)) => OpReply::Put(writer.put(put, history)?),
             Some(Request::RequestDeleteRange(delete)) => {
-                OpReply::DeleteRange(writer.delete_range(delete, &|range| root.puts_into(range)))
+                OpReply::DeleteRange(writer.delete_range(delete, &|| root.put_keys()))
             }
             Some(Request::RequestTxn(_)) => {
                 // `choose` has added a path for each nested transaction, so none is ever skipped.

@@ -23,6 +23,7 @@ use crate::history::{History, HistoryError, NoHistory};
 use crate::key_entry::{KeyEntry, Origin};
 use crate::kv::{KvView, Pair, leading_key};
 use crate::latest::Latest;
+use crate::limits::weight;
 use crate::range::{CursorStep, RangeCursor, RangeReply, Unlimited};
 use crate::store::Store;
 use crate::txn::{DeleteReply, Event, EventKind, Outcome, PutReply};
@@ -67,6 +68,8 @@ pub(crate) struct Writer<'a> {
     attach: Vec<(Bytes, LeaseId, LeaseId)>,
     /// For each change, the key and the latest pair of the key before the change.
     replaced: Vec<(Bytes, Option<Latest>)>,
+    /// The total [`weight`] of the keys in `replaced`.
+    changed_weight: usize,
     /// The number of ranges, puts and deletes that have finished.
     operations: usize,
     /// The number of keys that the ranges have visited.
@@ -91,6 +94,7 @@ impl<'a> Writer<'a> {
             events: Vec::new(),
             attach: Vec::new(),
             replaced: Vec::new(),
+            changed_weight: 0,
             operations: 0,
             visited_keys: 0,
             unread: None,
@@ -268,12 +272,12 @@ impl<'a> Writer<'a> {
     }
 
     /// Deletes the keys of a range. A large delete is *deferred*: reads see the keys as deleted at
-    /// once, but [`Store::delete_step`] writes the tombstones later. `has_put` tells whether the
-    /// request also puts a key in a given range.
+    /// once, but [`Store::delete_step`] writes the tombstones later. `put_keys` returns all keys
+    /// that the request puts.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
-        has_put: &dyn Fn(&KeyRange) -> bool,
+        put_keys: &dyn Fn() -> BTreeSet<Bytes>,
     ) -> DeleteReply {
         let range = KeyRange::from_request(request.key.clone(), request.range_end.clone());
         // The cursor must be made before the keys are deleted, or it would not see their pairs.
@@ -284,23 +288,13 @@ impl<'a> Writer<'a> {
         // the earlier changes of the transaction reduce `room`. Those changes do not count for a
         // delete of a single key, which is carried out at once.
         let limit = self.store.limits.keys_at_once;
-        let room = limit.saturating_sub(self.replaced.len());
+        let room = limit.saturating_sub(self.changed_weight);
         let room = if request.range_end.is_empty() { limit } else { room };
 
-        // Fetching one key more than `room` is enough to tell whether the range is too large.
-        let mut keys = self.store.live_keys(&range, room.saturating_add(1));
-        if keys.len() > room {
-            if !has_put(&range) {
-                self.end_operation(before);
-                let count = self.store.defer_range(&range, self.next_revision());
-                return self.reserve(count);
-            }
-
-            // The request also puts a key in this range. A deferred delete records only its range,
-            // so its steps would delete that key even if the put came after the delete. The range
-            // is therefore deleted at once, however large it is.
-            keys = self.store.live_keys(&range, usize::MAX);
-        }
+        let Some(keys) = self.store.live_keys(&range, room) else {
+            self.end_operation(before);
+            return self.defer_range(&range, &put_keys());
+        };
 
         // `self.delete` writes the tombstones. All of `keys` are live, so none is filtered out.
         let pairs: Vec<Latest> = keys.iter().filter_map(|key| self.delete(key)).collect();
@@ -325,13 +319,42 @@ impl<'a> Writer<'a> {
         }
 
         let count = keys.len();
-        if count > self.store.limits.keys_at_once {
+        if keys.iter().map(|key| weight(key)).sum::<usize>() > self.store.limits.keys_at_once {
             self.store.defer_keys(keys, self.next_revision());
             return self.reserve(count);
         }
 
         let deleted = keys.iter().map(|key| i64::from(self.delete(key).is_some())).sum();
         DeleteReply { deleted, prev_kvs: Vec::new(), revision: self.revision() }
+    }
+
+    /// Defers the delete of a large range.
+    ///
+    /// A deferred delete records only its range, so its steps would also delete a key that this
+    /// request puts afterwards. The keys among `put_keys` are therefore deleted at once, and only
+    /// the ranges between them are deferred.
+    #[cold]
+    fn defer_range(&mut self, range: &KeyRange, put_keys: &BTreeSet<Bytes>) -> DeleteReply {
+        let mut deleted = 0;
+        let mut start = range.start().clone();
+        for key in put_keys.iter().filter(|key| range.contains(key)) {
+            // The store keeps the bounds of a range, and must not keep the request's buffer.
+            let key = Bytes::copy_from_slice(key);
+            let before = KeyRange::Interval(start, key.clone());
+            let count = self.store.defer_range(&before, self.next_revision());
+            deleted += self.reserve(count).deleted;
+
+            deleted += i64::from(self.delete(&key).is_some());
+            start = KeyRange::successor(&key);
+        }
+
+        let rest = match range.end() {
+            Some(end) => KeyRange::Interval(start, end),
+            None => KeyRange::From(start),
+        };
+        let count = self.store.defer_range(&rest, self.next_revision());
+        let reply = self.reserve(count);
+        DeleteReply { deleted: deleted + reply.deleted, ..reply }
     }
 
     /// Reserves sub revisions for `count` tombstones that [`Store::delete_step`] writes later, and
@@ -389,6 +412,7 @@ impl<'a> Writer<'a> {
         }
 
         let prev = self.before_request(&key, latest.as_ref()).map(Latest::to_ref);
+        self.changed_weight += weight(&key);
         self.replaced.push((key.clone(), latest));
         self.events.push(Event { kind, key, kv, prev });
     }

@@ -69,6 +69,21 @@ pub struct Event {
     pub refresh: bool,
 }
 
+impl Event {
+    /// Returns the size of the keys and values, without those of children.
+    #[inline]
+    #[must_use]
+    pub fn text_bytes(&self) -> usize {
+        self.strings().map(str::len).sum()
+    }
+
+    #[inline]
+    pub(crate) fn strings(&self) -> impl Iterator<Item = &str> {
+        let nodes = std::iter::once(&self.node).chain(&self.prev_node);
+        nodes.flat_map(|node| [&*node.key, node.value.as_deref().unwrap_or_default()])
+    }
+}
+
 /// A node as shown in an event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeView {

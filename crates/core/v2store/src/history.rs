@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use types::{V2Code, V2Error};
 
-use crate::{Action, Event, NodeView};
+use crate::{Action, Event};
 
 /// Maximum number of events in memory; at this limit, a new event replaces the oldest one.
 pub const CAPACITY: usize = 1000;
@@ -52,7 +52,7 @@ impl History {
     /// Adds an event, which must be newer than the others.
     pub fn push(&mut self, event: Arc<Event>) {
         self.last_index = event.node.modified_index;
-        self.bytes += bytes(&event);
+        self.bytes += event.text_bytes();
         if self.events.len() == CAPACITY {
             self.drop_oldest();
         }
@@ -70,7 +70,7 @@ impl History {
     }
 
     fn drop_oldest(&mut self) {
-        self.bytes -= self.events.pop_front().map_or(0, |oldest| bytes(&oldest));
+        self.bytes -= self.events.pop_front().map_or(0, |oldest| oldest.text_bytes());
         self.front = (self.front + 1) % CAPACITY;
     }
 
@@ -132,11 +132,6 @@ impl History {
 pub fn cleared(oldest: u64, since: u64, store_index: u64) -> V2Error {
     let cause = format!("the requested history has been cleared [{oldest}/{since}]");
     V2Error::new(V2Code::EventIndexCleared, cause, store_index)
-}
-
-fn bytes(event: &Event) -> usize {
-    let bytes = |node: &NodeView| node.key.len() + node.value.as_deref().map_or(0, str::len);
-    bytes(&event.node) + event.prev_node.as_ref().map_or(0, bytes)
 }
 
 fn matches(event: &Event, key: &str, recursive: bool) -> bool {

@@ -1,7 +1,7 @@
 //! JSON bodies of v2 replies, byte for byte as Go writes them.
 
 use gojson::Object;
-use types::V2Error;
+use types::{V2Error, limits};
 
 use crate::{Event, NodeView, Stats, path, time};
 
@@ -14,14 +14,22 @@ const FRAME_BYTES: usize = 256;
 /// event has no `ttl` for it, the `ttl` is computed from `now_unix_ns`.
 #[must_use]
 pub fn event_body(event: &Event, now_unix_ns: i64) -> String {
-    let nodes = std::iter::once(&event.node).chain(&event.prev_node);
-    let text =
-        |node: &NodeView| node.key.len() + node.value.as_ref().map_or(0, |value| value.len());
-    let mut out = String::with_capacity(nodes.map(text).sum::<usize>() + FRAME_BYTES);
+    // A large buffer that grows for its escapes would leave several copies behind.
+    let text_bytes = event.text_bytes();
+    let is_large = text_bytes > limits::RESPONSE_CHUNK_BYTES;
+    let capacity = if is_large { event_bytes_max(event) } else { text_bytes + FRAME_BYTES };
 
+    let mut out = String::with_capacity(capacity);
     push_event(&mut out, event, Keys::Stripped, Some(now_unix_ns));
     out.push('\n');
     out
+}
+
+/// Returns the most that the [`event_body`] of a change can need. Escapes can make it six times as
+/// large as the keys and values.
+#[must_use]
+pub fn event_bytes_max(event: &Event) -> usize {
+    event.strings().map(gojson::escaped_bytes_max).sum::<usize>() + 2 * FRAME_BYTES
 }
 
 /// Yields the [`event_body`] of a read in chunks, so that a large reply need not be held as one

@@ -38,7 +38,7 @@ pub use event_rows::EventHead;
 pub use flat::FlatKeys;
 pub use history::History;
 pub use missed::Shape;
-pub use rows::{RowChange, RowError};
+pub use rows::{RowChange, RowComparison, RowError, TreeBuilder};
 pub use search::{Search, Searches};
 pub use snapshot::SnapshotError;
 pub use stats::Stats;

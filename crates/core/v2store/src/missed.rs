@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use crate::node::Node;
+use crate::node::{Content, Node};
 use crate::{Action, Event, Store};
 
 /// Tracks which nodes exist while past events are replayed. The event for a deleted directory names
@@ -19,10 +19,10 @@ use crate::{Action, Event, Store};
 pub struct Shape(Arc<Node>);
 
 impl Shape {
-    /// Starts from the nodes that `store` has at this moment.
+    /// Starts from the nodes that `store` has at this moment. Keeps none of its values in memory.
     #[must_use]
     pub fn of(store: &Store) -> Self {
-        Self(Arc::clone(&store.root))
+        Self(without_values(&store.root, &Arc::new(Node::empty_file())))
     }
 
     /// Applies the next event. Returns the paths that it removed, children before their parents.
@@ -47,6 +47,15 @@ impl Shape {
         }
         removed
     }
+}
+
+/// Copies the directories of a tree, and puts `file` in the position of each file.
+fn without_values(node: &Node, file: &Arc<Node>) -> Arc<Node> {
+    let Some(children) = node.children() else { return Arc::clone(file) };
+    let copy =
+        |(name, child): (&Arc<str>, &Arc<Node>)| (Arc::clone(name), without_values(child, file));
+    let content = Content::Directory(children.iter().map(copy).collect());
+    Arc::new(Node { content, ..Node::directory(0) })
 }
 
 #[cfg(test)]

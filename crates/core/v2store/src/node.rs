@@ -13,9 +13,13 @@ use types::V2Code;
 
 use crate::path;
 
-/// The memory of a node apart from its path and its value: the node, its entry in its directory,
-/// and a deadline.
-const NODE_BYTES: usize = 200;
+/// The memory of a node apart from its path and its value. About half is for the node and its entry
+/// in its directory. The rest is needed while the node is deleted, or parsed from a snapshot.
+const NODE_BYTES: usize = 330;
+/// The smallest map of children.
+const DIRECTORY_BYTES: usize = 288;
+/// An entry in the set of deadlines, apart from its copy of the path.
+const DEADLINE_BYTES: usize = 64;
 
 /// Children by name, in byte order.
 pub(crate) type Children = BTreeMap<Arc<str>, Arc<Node>>;
@@ -66,16 +70,24 @@ impl Node {
         }
     }
 
-    /// Estimates the memory of a node at `path` with a value of `value_bytes`. The tree has only
-    /// the last element of the path, but snapshots and deadlines have all of it.
-    pub(crate) fn bytes_of(path: &str, value_bytes: usize) -> usize {
-        NODE_BYTES + path.len() + value_bytes
+    /// Estimates the memory of this node at `path`, without its children.
+    pub(crate) fn bytes(&self, path: &str) -> usize {
+        let content = match &self.content {
+            // The allocator rounds sizes up, by an eighth on average.
+            Content::File(value) => value.len() + value.len() / 8,
+            Content::Directory(_) => DIRECTORY_BYTES,
+        };
+        let deadline = if self.expiration.is_some() { DEADLINE_BYTES + path.len() } else { 0 };
+
+        // The name can be as long as the path. A delete lists the path twice more: for the
+        // database, and for the watchers.
+        NODE_BYTES + 3 * path.len() + content + deadline
     }
 
-    /// The sum of [`Node::bytes_of`] over the node at `here` and everything below it.
+    /// The sum of [`Node::bytes`] over the node at `here` and everything below it.
     pub(crate) fn tree_bytes(&self, here: &str) -> usize {
         let mut bytes = 0;
-        self.visit(here, &mut |path, node| bytes += Self::bytes_of(path, node.value().len()));
+        self.visit(here, &mut |path, node| bytes += node.bytes(path));
         bytes
     }
 

@@ -71,7 +71,7 @@ impl Store {
             Ok(_) if action != Action::Set => return Err(self.error(V2Code::KeyExists, path)),
             Ok(node) if node.is_directory() => return Err(self.error(V2Code::NotFile, path)),
             Ok(node) => {
-                replaced_bytes = Node::bytes_of(path, node.value().len());
+                replaced_bytes = node.bytes(path);
                 Some(self.view(node, &key))
             }
             // The node does not exist. If its parent directories are missing too, they are created.
@@ -97,12 +97,13 @@ impl Store {
         self.reschedule(path, prev_node.as_ref().and_then(|node| node.expiration), expiration);
         let view = self.view(&node, &key);
         let row = RowChange { path: path.to_owned(), row: Some(rows::encode(&node)) };
-        self.tree_bytes += Node::bytes_of(path, node.value().len());
+        self.tree_bytes += node.bytes(path);
         self.tree_bytes -= replaced_bytes;
 
         let made = Node::insert(&mut self.root, path, node, self.index)
             .expect("no file is in the way: checked above");
-        self.tree_bytes += made.iter().map(|parent| Node::bytes_of(parent, 0)).sum::<usize>();
+        self.tree_bytes +=
+            made.iter().map(|parent| Node::directory(0).bytes(parent)).sum::<usize>();
 
         // The database stores one row per node. Each new parent directory needs a row too, or the
         // tree could not be restored from the database.
@@ -154,6 +155,7 @@ impl Store {
         self.index += 1;
         let index = self.index;
         let node = Node::find_mut(&mut self.root, path).expect("found before");
+        self.tree_bytes -= node.bytes(path);
         node.expiration = lifetime.expiration;
         if let Content::File(content) = &mut node.content {
             // Only a file gets the new modified index. A directory keeps its old one, although the
@@ -161,10 +163,10 @@ impl Store {
             // that error (internals/api-quirks.md). In etcd 3.5 and later, the whole update fails.
             node.modified_index = index;
             if !lifetime.refresh {
-                self.tree_bytes = self.tree_bytes + value.len() - content.len();
                 *content = value.into();
             }
         }
+        self.tree_bytes += node.bytes(path);
 
         let changes = vec![RowChange { path: path.to_owned(), row: Some(rows::encode(node)) }];
         self.reschedule(path, prev_node.expiration, lifetime.expiration);
@@ -221,22 +223,13 @@ impl Store {
         // The nodes under a directory are removed with it. Collect them all, because each has a
         // database row, and may have watchers and an expiration.
         let mut removed = Vec::new();
-        let mut removed_deadlines = Vec::new();
         node.visit(path, &mut |path, node| {
-            self.tree_bytes -= Node::bytes_of(path, node.value().len());
+            self.tree_bytes -= node.bytes(path);
             removed.push(path.to_owned());
-            removed_deadlines
-                .extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
-        });
-
-        // Clones of the store share the set of deadlines, so `make_mut` may copy the whole set.
-        // Skip the call if none of the removed nodes has an expiration.
-        if !removed_deadlines.is_empty() {
-            let deadlines = Arc::make_mut(&mut self.deadlines);
-            for deadline in &removed_deadlines {
-                deadlines.remove(deadline);
+            if let Some(expiration) = node.expiration {
+                Arc::make_mut(&mut self.deadlines).remove(&(expiration, path.to_owned()));
             }
-        }
+        });
 
         // List children before their parents, because Go removes nodes and notifies their watchers
         // in this order.
@@ -282,6 +275,9 @@ impl Store {
     }
 
     pub(crate) fn find(&self, path: &str) -> Result<&Node, V2Error> {
+        if self.is_discarded {
+            return Err(self.error(V2Code::RaftInternal, "the member is stopping"));
+        }
         self.root.find(path).map_err(|blocked| self.refuse(blocked))
     }
 

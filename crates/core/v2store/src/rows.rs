@@ -52,35 +52,90 @@ impl Store {
         rows: impl IntoIterator<Item = (impl AsRef<[u8]>, impl AsRef<[u8]>)>,
         index: u64,
     ) -> Result<Self, RowError> {
+        let mut builder = TreeBuilder::new(index)?;
+        rows.into_iter().try_for_each(|(key, row)| builder.push(key.as_ref(), row.as_ref()))?;
+        Ok(builder.finish())
+    }
+
+    /// Begins to compare rows with this store, without building a second tree from them.
+    #[must_use]
+    pub fn compare_rows(&self) -> RowComparison<'_> {
+        RowComparison { store: self, equal: 0, differs: false }
+    }
+}
+
+/// Restores a store from one row at a time; see [`Store::from_rows`].
+pub struct TreeBuilder {
+    root: Arc<Node>,
+    index: u64,
+    last_key: Vec<u8>,
+}
+
+impl TreeBuilder {
+    /// Begins a store with this index.
+    ///
+    /// # Errors
+    /// As [`Store::from_rows`].
+    pub fn new(index: u64) -> Result<Self, RowError> {
         if index > INDEX_MAX {
-            return Err(RowError {
-                path: String::new(),
-                expected: "an index within the supported range",
-            });
+            let expected = "an index within the supported range";
+            return Err(RowError { path: String::new(), expected });
         }
+        Ok(Self { root: Store::new().root, index, last_key: Vec::new() })
+    }
+
+    /// Adds the next row.
+    ///
+    /// # Errors
+    /// As [`Store::from_rows`].
+    pub fn push(&mut self, key: &[u8], row: &[u8]) -> Result<(), RowError> {
+        let error = |expected| RowError { path: String::from_utf8_lossy(key).into(), expected };
 
         // The keys must be strictly ascending. This ensures that each directory comes before the
         // nodes under it, and that no key repeats.
-        let mut root = Arc::clone(&Self::new().root);
-        let mut last_key = Vec::new();
-        for (key, row) in rows {
-            let key = key.as_ref();
-            let row = row.as_ref();
-            let ascending = last_key.as_slice() < key;
-            let inserted = if ascending {
-                insert_row(&mut root, key, row, index)
-            } else {
-                Err("keys in ascending order")
-            };
-            inserted.map_err(|expected| RowError {
-                path: String::from_utf8_lossy(key).into_owned(),
-                expected,
-            })?;
-            last_key = key.to_vec();
+        if key <= &self.last_key[..] {
+            return Err(error("keys in ascending order"));
         }
+        key.clone_into(&mut self.last_key);
 
-        Ok(Self::from_root(Arc::unwrap_or_clone(root), index))
+        insert_row(&mut self.root, key, row, self.index).map_err(error)
     }
+
+    /// Returns the store.
+    #[must_use]
+    pub fn finish(self) -> Store {
+        Store::from_root(Arc::unwrap_or_clone(self.root), self.index)
+    }
+}
+
+/// Checks that rows with distinct keys are exactly those of a store.
+pub struct RowComparison<'a> {
+    store: &'a Store,
+    equal: usize,
+    differs: bool,
+}
+
+impl RowComparison<'_> {
+    /// Compares one row.
+    pub fn push(&mut self, key: &[u8], row: &[u8]) {
+        let path = str::from_utf8(key).ok().filter(|path| path::clean(path) == *path);
+        let node = path.and_then(|path| self.store.root.find(path).ok());
+        self.differs |= node.is_none_or(|node| encode(node) != row);
+        self.equal += usize::from(path.is_some_and(needs_row));
+    }
+
+    /// Whether all rows were equal, and none is missing.
+    #[must_use]
+    pub fn is_equal(&self) -> bool {
+        let mut nodes = 0;
+        self.store.root.visit("/", &mut |path, _| nodes += usize::from(needs_row(path)));
+        !self.differs && self.equal == nodes
+    }
+}
+
+/// The root and the top-level directories exist even without rows.
+fn needs_row(path: &str) -> bool {
+    !path::is_read_only(path)
 }
 
 fn insert_row(

@@ -23,6 +23,8 @@ use crate::{Action, Event, History, NodeView, Stats, Store, path, time};
 
 /// The format version that etcd has written since 2.0.
 const FORMAT_VERSION: u64 = 2;
+/// The size from which JSON is passed on, between two nodes.
+const CHUNK_BYTES: usize = 32 * 1024;
 /// Maximum nesting depth of the JSON. Each level of the tree nests two objects: the node, and the
 /// map of its children. The 16 extra levels leave room for the enclosing object and the history.
 const NESTING_MAX: usize = 2 * path::DEPTH_MAX + 16;
@@ -50,9 +52,16 @@ impl Store {
     /// Writes the store as JSON.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
+        let mut json = Vec::new();
+        self.write_json(&mut |chunk| json.extend_from_slice(chunk));
+        json
+    }
+
+    /// Like [`Store::to_json`], but passes the JSON to `write` in chunks.
+    pub fn write_json(&self, write: &mut dyn FnMut(&[u8])) {
         let mut out = String::new();
         let mut object = Object::open(&mut out);
-        push_node(object.key("Root"), &self.root, "/");
+        push_node(object.key("Root"), &self.root, "/", write);
 
         let mut hub = Object::open(object.key("WatcherHub"));
         push_history(hub.key("EventHistory"), &self.history);
@@ -62,7 +71,7 @@ impl Store {
         json::push_stats(object.key("Stats"), &self.stats());
         object.number("CurrentVersion", FORMAT_VERSION);
         object.finish();
-        out.into_bytes()
+        write(out.as_bytes());
     }
 
     /// Reads JSON written by [`Store::to_json`] or by any etcd since 2.0. A missing history starts
@@ -112,7 +121,12 @@ impl Store {
     }
 }
 
-fn push_node(out: &mut String, node: &Node, here: &str) {
+fn push_node(out: &mut String, node: &Node, here: &str, write: &mut dyn FnMut(&[u8])) {
+    if out.len() >= CHUNK_BYTES {
+        write(out.as_bytes());
+        out.clear();
+    }
+
     let mut object = Object::open(out);
     object.string("Path", here);
     object.number("CreatedIndex", node.created_index);
@@ -128,7 +142,7 @@ fn push_node(out: &mut String, node: &Node, here: &str) {
         Some(children) => {
             let mut object = Object::open(out);
             for (name, child) in children {
-                push_node(object.entry(name), child, &path::join(here, name));
+                push_node(object.entry(name), child, &path::join(here, name), write);
             }
             object.finish();
         }
@@ -206,7 +220,9 @@ struct NodeJson {
     modified_index: u64,
     expire_time: String,
     value: String,
-    children: Option<BTreeMap<String, NodeJson>>,
+    /// A map has room for at least eleven entries, so large entries would make small directories
+    /// several times as large as in the tree.
+    children: Option<BTreeMap<Box<str>, Box<NodeJson>>>,
 }
 
 impl NodeJson {

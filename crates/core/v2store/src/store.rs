@@ -37,6 +37,8 @@ pub struct Store {
     pub(crate) stats: Stats,
     pub(crate) reads: ReadStats,
     pub(crate) now: Option<i64>,
+    /// See [`Store::discard_keys`].
+    pub(crate) is_discarded: bool,
 }
 
 /// The highest index that is accepted from a snapshot or from the database. It is low enough that
@@ -105,7 +107,7 @@ impl Store {
         let mut deadlines = BTreeSet::new();
         let mut tree_bytes = 0;
         root.visit("/", &mut |path, node| {
-            tree_bytes += Node::bytes_of(path, node.value().len());
+            tree_bytes += node.bytes(path);
             deadlines.extend(node.expiration.map(|expiration| (expiration, path.to_owned())));
         });
 
@@ -118,6 +120,7 @@ impl Store {
             stats: Stats::default(),
             reads: ReadStats::default(),
             now: None,
+            is_discarded: false,
         }
     }
 
@@ -181,6 +184,14 @@ impl Store {
             let _ = Node::insert(&mut self.root, path, file, self.index);
         }
         self.tree_bytes = self.root.tree_bytes("/");
+    }
+
+    /// Frees the clients' keys in a store that is about to be replaced; members and users stay.
+    /// Afterwards a read of a key fails, because "not found" would be wrong.
+    pub fn discard_keys(&mut self) {
+        self.replace(path::KEYS, &[]);
+        self.deadlines = Arc::default();
+        self.is_discarded = true;
     }
 
     /// The operation counters.

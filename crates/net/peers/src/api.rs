@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use disk::Spool;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode};
 use membership::Release;
@@ -204,6 +205,9 @@ pub trait PeerApi: Send + Sync + 'static {
 
 /// Stores received databases. All methods are called on blocking threads.
 pub trait SnapshotSink: Send + Sync {
+    /// Returns a buffer for the `MsgSnap` that precedes a database. It contains the whole v2 tree.
+    fn spool(&self) -> Spool;
+
     /// Creates a file for the database that belongs to `message` (a `MsgSnap`).
     ///
     /// # Errors

@@ -40,7 +40,7 @@ mod url_picker;
 
 pub use api::{
     BoxFuture, Network, Options, PeerApi, PeerReply, PeerRequest, SnapshotBody, SnapshotSink,
-    SnapshotWriter, StepError,
+    SnapshotWriter, Spool, StepError,
 };
 pub use call_pool::CallPool;
 pub use dial::{BoxedIo, Connector, PeerUrl, PlainConnector, set_socket_options};

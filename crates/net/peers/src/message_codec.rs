@@ -55,6 +55,13 @@ pub fn encode(message: &Message, out: &mut Vec<u8>) {
     message.encode_into(out);
 }
 
+/// Like [`encode`], but returns consecutive parts, and does not copy the data of a snapshot.
+pub(crate) fn encode_parts(message: &Message) -> Vec<Bytes> {
+    let mut length = Vec::new();
+    put_len(&mut length, message.encoded_len());
+    [vec![length.into()], message.encode_parts()].concat()
+}
+
 /// Appends a link heartbeat to `out`.
 pub fn encode_heartbeat(out: &mut Vec<u8>) {
     encode(&Message::default(), out);
@@ -93,12 +100,6 @@ impl Decoder {
             Some(bytes) => Ok(Some(Message::decode(bytes)?)),
             None => Ok(None),
         }
-    }
-
-    /// Returns the received bytes after the last decoded message.
-    #[must_use]
-    pub fn into_rest(self) -> BytesMut {
-        self.buffer
     }
 
     /// Returns whether the stream may end here, because no message is incomplete.

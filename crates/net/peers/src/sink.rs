@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use disk::{BlockFile, Disk, OpenMode};
+use disk::{BlockFile, Disk, OpenMode, Spool};
 use platform::WriteBack;
 use proto::raftpb::Message;
 
@@ -23,16 +23,18 @@ use crate::api::{SnapshotSink, SnapshotWriter};
 pub struct DiskSink {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
+    message_memory_bytes: usize,
     /// Number for the name of the next temporary file. The directory's owner deletes leftover files
     /// at startup.
     next: AtomicU64,
 }
 
 impl DiskSink {
-    /// Creates a sink for `dir`, which must exist.
+    /// Creates a sink for `dir`, which must exist. A message of more than `message_memory_bytes`
+    /// is kept there too.
     #[must_use]
-    pub fn new(disk: Arc<dyn Disk>, dir: &Path) -> Self {
-        Self { disk, dir: dir.to_owned(), next: AtomicU64::new(0) }
+    pub fn new(disk: Arc<dyn Disk>, dir: &Path, message_memory_bytes: usize) -> Self {
+        Self { disk, dir: dir.to_owned(), message_memory_bytes, next: AtomicU64::new(0) }
     }
 
     /// Creates a temporary file with an unused name.
@@ -50,6 +52,12 @@ impl DiskSink {
 }
 
 impl SnapshotSink for DiskSink {
+    fn spool(&self) -> Spool {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let path = self.dir.join(format!("tmp-message{number}"));
+        Spool::new(Arc::clone(&self.disk), path, self.message_memory_bytes)
+    }
+
     fn begin(&self, message: &Message) -> io::Result<Box<dyn SnapshotWriter>> {
         let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
         let (temporary, file) = self.create()?;
@@ -132,7 +140,7 @@ mod tests {
         let dir = Path::new("/snap");
         disk.create_dir_all(dir).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
-        let sink = DiskSink::new(Arc::clone(&disk), dir);
+        let sink = DiskSink::new(Arc::clone(&disk), dir, usize::MAX);
         for _again in 0..2 {
             let mut writer = sink.begin(&message(0x1f)).unwrap();
             writer.write(b"data").unwrap();
@@ -154,7 +162,7 @@ mod tests {
         let disk = sim.disk();
         let dir = Path::new("/snap");
         disk.create_dir_all(dir).unwrap();
-        let sink = DiskSink::new(Arc::clone(&disk), dir);
+        let sink = DiskSink::new(Arc::clone(&disk), dir, usize::MAX);
         let first = sink.begin(&message(1)).unwrap();
         let second = sink.begin(&message(1)).unwrap();
         assert_eq!(disk.list(dir).unwrap().len(), 2);

@@ -8,6 +8,7 @@
 //!             meanwhile.
 //! Source:     internals/peer-protocol.md.
 
+use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -117,9 +118,7 @@ async fn post(
 ) -> Result<(), SnapshotError> {
     let mut connection = core.dial(url, limits::SNAPSHOT_STALL_TIMEOUT).await?;
     let (chunks, queue) = mpsc::channel(limits::SNAPSHOT_CHUNKS_QUEUED);
-    let mut head = Vec::new();
-    message_codec::encode(message, &mut head);
-    let reader = feed(head.into(), body, chunks);
+    let reader = feed(message_codec::encode_parts(message), body, chunks);
     let sent_body = ChunksBody { queue, ended: false };
     let mut request = Request::new(sent_body.boxed_unsync());
     *request.method_mut() = Method::POST;
@@ -167,44 +166,53 @@ enum Chunk {
 
 /// Passes the encoded message and then the database to the queue `chunks`; returns the number of
 /// bytes.
-async fn feed(head: Bytes, body: Box<dyn SnapshotBody>, chunks: mpsc::Sender<Chunk>) -> usize {
-    let mut sent = head.len();
-    let mut source = Source { body, offset: 0 };
-    let mut next = Chunk::Data(head);
+async fn feed(head: Vec<Bytes>, body: Box<dyn SnapshotBody>, chunks: mpsc::Sender<Chunk>) -> usize {
+    let mut sent = 0;
+    let mut source = Source { head: head.into(), body, offset: 0 };
     loop {
-        let last = !matches!(next, Chunk::Data(_));
-        // A closed queue means that the request has ended; the result of the request contains the
-        // reason.
-        if chunks.send(next).await.is_err() || last {
-            return sent;
-        }
         let read = tokio::task::spawn_blocking(move || {
             let chunk = source.read();
             (source, chunk)
         });
-        match read.await {
-            Ok((returned, chunk)) => {
-                source = returned;
-                next = chunk;
-            }
+        let chunk;
+        (source, chunk) = match read.await {
+            Ok(read) => read,
             Err(panicked) => {
                 let _closed = chunks.send(Chunk::Failed(io::Error::other(panicked))).await;
                 return sent;
             }
-        }
-        if let Chunk::Data(data) = &next {
+        };
+
+        let is_last = !matches!(chunk, Chunk::Data(_));
+        if let Chunk::Data(data) = &chunk {
             sent += data.len();
+        }
+
+        // A closed queue means that the request has ended; the result of the request contains the
+        // reason.
+        if chunks.send(chunk).await.is_err() || is_last {
+            return sent;
         }
     }
 }
 
 struct Source {
+    /// The parts of the message that are still to be sent.
+    head: VecDeque<Bytes>,
     body: Box<dyn SnapshotBody>,
     offset: u64,
 }
 
 impl Source {
     fn read(&mut self) -> Chunk {
+        while self.head.pop_front_if(|part| part.is_empty()).is_some() {}
+        if let Some(part) = self.head.front_mut() {
+            // The part may be a mapped file. The copy makes this thread wait for the disk, and not
+            // the thread that sends it.
+            let chunk = part.split_to(part.len().min(limits::SNAPSHOT_CHUNK_BYTES));
+            return Chunk::Data(Bytes::copy_from_slice(&chunk));
+        }
+
         let left = self.body.len().saturating_sub(self.offset);
         if left == 0 {
             return Chunk::End;

@@ -26,6 +26,7 @@ pub mod receipt;
 pub mod requests;
 pub mod shared;
 pub mod steps;
+mod tree_json;
 pub mod v2_watch;
 pub mod waiters;
 mod watch;
@@ -41,5 +42,5 @@ pub use options::{CompactionBudget, LeaseCheckpoints, Options, Paths, Policies, 
 pub use requests::watch_stream::WatchStream;
 pub use shared::Shared;
 pub use shared::raft_state::leadership::Leadership;
-pub use v2_watch::notice::V2Notice;
+pub use v2_watch::notice::{V2Delivery, V2EventRow, V2Notice};
 pub use watch::{LargeEvents, SharedEvents, WatchItem, WatchStats};

@@ -34,7 +34,7 @@ use wal::WalSnapshot;
 use crate::receipt::Receipt;
 use crate::shared::archiving::ChainReport;
 use crate::v2_watch::V2Registration;
-use crate::v2_watch::notice::V2Notice;
+use crate::v2_watch::notice::V2Delivery;
 
 /// A message with its receiver.
 pub enum Message {
@@ -352,7 +352,7 @@ pub struct Peer {
 
 /// A search of the past v2 events on behalf of a new watcher, and the channel for its result: the
 /// first matching event, if there is one.
-pub type ToV2Search = (Search, oneshot::Sender<Result<Option<Arc<V2Notice>>, V2Error>>);
+pub type ToV2Search = (Search, oneshot::Sender<Result<Option<V2Delivery>, V2Error>>);
 
 /// A reader with which the background scan for corruption checks the part of the log written so
 /// far.

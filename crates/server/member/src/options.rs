@@ -207,6 +207,13 @@ pub struct Options {
 }
 
 impl Options {
+    /// Returns the size up to which the JSON of a snapshot's v2 tree is held in memory, and not in a
+    /// temporary file. That is about a 28th of the memory limit.
+    #[must_use]
+    pub fn tree_json_memory_bytes(&self) -> usize {
+        self.store.total_bytes / 16
+    }
+
     /// Returns settings for a member that a tool runs briefly, without other members and without
     /// listeners.
     #[must_use]

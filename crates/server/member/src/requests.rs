@@ -91,7 +91,7 @@ pub async fn watch_v2(
     let (reply, found) = oneshot::channel();
     host.send(Message::V2Search((search, reply)));
     Ok(found.await.map_err(|_| EtcdError::Stopped)?.map(|found| match found {
-        Some(notice) => watch.responded(notice),
+        Some(delivery) => watch.responded(delivery),
         None => watch,
     }))
 }

@@ -30,8 +30,9 @@ use tokio::sync::{oneshot, watch};
 use types::{V2Error, limits};
 use v2store::{Event, Hub, Registered, Search, Shape, Store, Watch, WatcherId, event_rows};
 
+use crate::options::memory_budget::MemoryBudget;
 use crate::v2_watch::history::EventRows;
-use crate::v2_watch::notice::V2Notice;
+use crate::v2_watch::notice::{Backlog, Offer, V2Delivery};
 use line::{Batch, EventReceiver, EventSender};
 
 pub use line::V2Leave;
@@ -40,7 +41,7 @@ pub use line::V2Leave;
 #[derive(Clone, Debug)]
 pub enum V2Next {
     /// An event. A watcher receives only one event, unless it was requested with `stream=true`.
-    Event(Arc<V2Notice>),
+    Event(V2Delivery),
     /// No more events will come, because the watcher asked for a single event and has received it,
     /// or because an earlier call has returned [`V2Next::Cut`].
     End,
@@ -60,11 +61,11 @@ pub struct V2Watch {
 }
 
 impl V2Watch {
-    /// Makes the watcher deliver `notice`, a past event that the search of [`V2Registered::search`]
+    /// Makes the watcher deliver `found`, a past event that the search of [`V2Registered::search`]
     /// has found. The watcher receives no further events after that one.
     #[must_use]
-    pub fn responded(mut self, notice: Arc<V2Notice>) -> Self {
-        self.events.first = Some(notice);
+    pub fn responded(mut self, found: V2Delivery) -> Self {
+        self.events.first = Some(found);
         self.events.live = None;
         self
     }
@@ -84,7 +85,7 @@ pub struct V2Registered {
 /// The events that one watcher receives. Dropping this value removes the watcher.
 #[derive(Debug)]
 pub struct V2Events {
-    first: Option<Arc<V2Notice>>,
+    first: Option<V2Delivery>,
     /// The channel for future events. `None` for a watcher that has received an event from the
     /// history.
     live: Option<EventReceiver>,
@@ -109,7 +110,7 @@ impl V2Events {
         self.is_over = !self.stream || next.is_none();
 
         match next {
-            Some(notice) => V2Next::Event(notice),
+            Some(delivery) => V2Next::Event(delivery),
             None => V2Next::Cut,
         }
     }
@@ -122,7 +123,7 @@ impl V2Events {
 
     /// Waits for the next event from the `Apply` step. Returns `None` when no event can come
     /// anymore.
-    async fn receive(&mut self) -> Option<Arc<V2Notice>> {
+    async fn receive(&mut self) -> Option<V2Delivery> {
         let Self { live, closing, .. } = self;
         let received = async {
             match live {
@@ -172,6 +173,9 @@ pub struct V2Registration {
 pub struct V2Watchers {
     hub: Hub,
     lines: BTreeMap<WatcherId, EventSender>,
+    backlog: Backlog,
+    /// From this size of the backlog on, watchers read their events from the database.
+    backlog_bytes_max: usize,
     leave: V2Leave,
     closing: watch::Receiver<bool>,
 }
@@ -180,8 +184,20 @@ impl V2Watchers {
     /// Creates an empty registry of v2 watchers. `leave` is called when a watcher's connection
     /// closes. `closing` turns true when all watchers must end.
     #[must_use]
-    pub fn new(leave: V2Leave, closing: watch::Receiver<bool>) -> Self {
-        Self { hub: Hub::new(), lines: BTreeMap::new(), leave, closing }
+    pub fn new(leave: V2Leave, closing: watch::Receiver<bool>, memory: &MemoryBudget) -> Self {
+        Self {
+            hub: Hub::new(),
+            lines: BTreeMap::new(),
+            backlog: Backlog::default(),
+            backlog_bytes_max: memory.watch_publish_bytes,
+            leave,
+            closing,
+        }
+    }
+
+    /// Applies a new memory limit to the events from now on.
+    pub(crate) fn resize(&mut self, memory: &MemoryBudget) {
+        self.backlog_bytes_max = memory.watch_publish_bytes;
     }
 
     /// Registers a watcher at the current state of the v2 store. `oldest` is the index of the
@@ -217,7 +233,7 @@ impl V2Watchers {
         slot: Slot,
     ) -> Result<V2Registered, V2Error> {
         let (first, live, search) = match self.hub.register(store, oldest, watch)? {
-            Registered::Past(event) => (Some(Arc::new(V2Notice::new(event))), None, None),
+            Registered::Past(event) => (Some(self.offer(event).for_watcher(0)), None, None),
             Registered::Live(id) => (None, Some(self.connect(id)), None),
             // The watcher starts at an event that is only in the database, which the caller must
             // search. If no past event matches, the watcher needs the next new event. So it
@@ -234,6 +250,11 @@ impl V2Watchers {
             _slot: slot,
         };
         Ok(V2Registered { watch: V2Watch { index: store.index(), events }, search })
+    }
+
+    fn offer(&self, event: Arc<Event>) -> Offer {
+        let notice = self.backlog.add(event);
+        Offer::new(notice, self.backlog.bytes() <= self.backlog_bytes_max)
     }
 
     fn connect(&mut self, id: WatcherId) -> EventReceiver {
@@ -296,9 +317,7 @@ impl V2Watchers {
             return;
         }
 
-        // All watchers share one `V2Notice`, which caches the event's JSON, so the event is encoded
-        // only once.
-        let notice = Arc::new(V2Notice::new(event));
+        let mut offer = self.offer(event);
         for delivery in deliveries {
             let id = delivery.watcher;
             // One event can yield two deliveries for a watcher (see `Hub::notify`). If the watcher
@@ -307,7 +326,7 @@ impl V2Watchers {
 
             let has_room = line.has_room(position);
             if has_room {
-                batch.add(line, &notice);
+                batch.add(line, offer.for_watcher(line.held_bytes()));
             }
 
             // The `Apply` step cannot wait for a slow client, and skipping the event would leave a
@@ -321,7 +340,7 @@ impl V2Watchers {
 
     /// Called after a received snapshot has replaced the state. Sends the watchers the events that
     /// this member skipped. If it cannot send them all, it disconnects the watchers that may have
-    /// missed an event. `earlier` and `now` are the v2 store before and after the replacement.
+    /// missed an event. `shape` and `index` describe the v2 store before the replacement. `now`,
     /// `overlay` and `view` belong to the state after the replacement.
     ///
     /// # Errors
@@ -329,11 +348,12 @@ impl V2Watchers {
     /// that may have missed an event are then not disconnected here.
     pub fn jumped(
         &mut self,
-        (earlier, now): (&Store, &Store),
+        (mut shape, index): (Shape, u64),
+        now: &Store,
         overlay: &Overlay,
         view: Arc<dyn View>,
     ) -> Result<(), HistoryError> {
-        let missed = earlier.index() + 1..now.index() + 1;
+        let missed = index + 1..now.index() + 1;
         if self.hub.is_empty() || missed.is_empty() {
             return Ok(());
         }
@@ -344,7 +364,6 @@ impl V2Watchers {
             // The watchers of a key must also be notified when a directory above the key is
             // deleted, but the stored event names only the directory. So the events are replayed on
             // the tree from before the snapshot (`shape`), which yields the removed paths.
-            let mut shape = Shape::of(earlier);
             let mut position = 0;
             let mut batch = Batch::default();
             let stopped_at = EventRows::pin(overlay, view, missed).visit(|index, row| {

@@ -42,7 +42,12 @@ pub(crate) struct NodeApi {
 
 impl NodeApi {
     pub(crate) fn new(shared: Arc<Shared>, queues: Arc<Queues>, removal: Arc<Removal>) -> Self {
-        let sink = DiskSink::new(Arc::clone(&shared.options.disk), &shared.options.paths.snap);
+        let options = &shared.options;
+        let sink = DiskSink::new(
+            Arc::clone(&options.disk),
+            &options.paths.snap,
+            options.tree_json_memory_bytes(),
+        );
         let sink = Arc::new(TimedSink { sink, stats: Arc::clone(&shared.stats) });
         Self {
             shared,

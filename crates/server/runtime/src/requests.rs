@@ -15,3 +15,4 @@ pub(crate) mod response_budget;
 pub(crate) mod rows;
 pub(crate) mod trail;
 pub(crate) mod unread;
+mod v2_events;

@@ -7,6 +7,7 @@
 
 pub(crate) mod inbox;
 pub(crate) mod mailbox;
+pub(crate) mod memory_guard;
 pub(crate) mod panics;
 pub(crate) mod pinned_body;
 pub(crate) mod queues;

@@ -7,9 +7,6 @@ use std::time::Duration;
 use config::Config;
 use runtime::{Handle, MemoryBudget, StoreLimits};
 
-/// By default, values may use the memory limit divided by this number. The rest is for the index,
-/// the log, requests and the page cache, from which further values are read.
-const VALUES_SHARE: u64 = 4;
 /// The most that values use by default. The page cache serves further ones almost as fast, and the
 /// system can take its memory back.
 const VALUES_DEFAULT_BYTES_MAX: u64 = 256 << 20;
@@ -43,7 +40,7 @@ impl Memory {
 
     /// Returns the memory for current values.
     pub(crate) fn value_bytes(self) -> usize {
-        let share = self.limit_bytes.min(self.soft_bytes) / VALUES_SHARE;
+        let share = self.limit_bytes.min(self.soft_bytes) / MemoryBudget::VALUES_DIVISOR as u64;
         let bytes = match self.value_flag {
             0 => share.min(VALUES_DEFAULT_BYTES_MAX),
             bytes => bytes,
@@ -53,6 +50,11 @@ impl Memory {
 
     pub(crate) fn store_limits(self) -> StoreLimits {
         self.budget().store_limits(self.value_bytes(), types::limits::DELETE_AT_ONCE_KEYS)
+    }
+
+    /// Keeps freed memory from taking the process beyond this limit.
+    pub(crate) fn guard(self) {
+        runtime::guard_memory(self.budget().total_bytes);
     }
 
     pub(crate) fn budget(self) -> MemoryBudget {
@@ -74,6 +76,7 @@ pub(crate) async fn follow_limit(handle: Handle, config: Config) {
     loop {
         let (limit_bytes, value_bytes) = (memory.limit_bytes, memory.value_bytes());
         handle.resize(memory.budget(), value_bytes);
+        memory.guard();
         tracing::info!(limit_bytes, value_bytes, "set the memory limit");
         if config.flags.memory_limit_bytes > 0 {
             return;

@@ -17,6 +17,9 @@ use crate::repair;
 /// still be stopping.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const LOCK_BACKOFF: Duration = Duration::from_millis(50);
+/// Huge pages waste some tens of megabytes. A member whose store may use less than this cannot spare
+/// them.
+const HUGE_PAGES_STORE_BYTES_MIN: usize = 512 << 20;
 
 /// Opens the data directory, bootstrapping it if needed. Also returns the members that are known
 /// before the log is applied.
@@ -83,8 +86,12 @@ fn open_with_retry(
     let deadline = Instant::now() + LOCK_TIMEOUT;
     let mut warned = false;
     loop {
-        match platform::with_huge_pages(&options.paths.db(), || boot::open(options, bootstrap_data))
-        {
+        let open = || boot::open(options, bootstrap_data);
+        let has_room = options.store.total_bytes >= HUGE_PAGES_STORE_BYTES_MIN;
+        let opened =
+            if has_room { platform::with_huge_pages(&options.paths.db(), open) } else { open() };
+
+        match opened {
             Err(BootError::InUse { path }) if Instant::now() < deadline => {
                 if !warned {
                     warned = true;

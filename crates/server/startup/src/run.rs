@@ -70,8 +70,9 @@ pub fn run(
     audit: Option<Arc<dyn Audit>>,
 ) -> Result<Exit, StartError> {
     let wanted_cores = usize::try_from(config.flags.cores).unwrap_or(usize::MAX);
-    let cores =
-        platform::choose_cores(wanted_cores, crate::memory::Memory::of(&config).limit_bytes);
+    let memory = crate::memory::Memory::of(&config);
+    memory.guard();
+    let cores = platform::choose_cores(wanted_cores, memory.limit_bytes);
     tracing::info!(cores = cores.count, source = cores.source, "sized the thread pools");
     descriptors::prepare(&config);
     let is_proxy = proxy_mode::is_wanted(&config, owner);

@@ -16,9 +16,10 @@ use types::{Bucket, Op, RevKey};
 
 use crate::tombstones::Tombstones;
 
-/// Maximum number of rows of the bucket `key` in one batch, when [`Rows::to_parts`] splits a commit
-/// into several batches.
+/// When [`Rows::to_parts`] splits a commit into several batches, a batch ends at this number of rows
+/// of the bucket `key`, or at this size of their values.
 const PART_ROWS: usize = 8192;
+const PART_BYTES: usize = 2 << 20;
 
 /// The key of a row, and its new value; `None` marks a deleted row.
 type Change = (Bytes, Option<Bytes>);
@@ -101,7 +102,16 @@ impl Rows {
         let last = self.batch(buckets.filter(|bucket| !is_split || **bucket != Bucket::Key));
         let mut rows = is_split.then(|| self.range(Bucket::Key, b""));
         let parts = std::iter::from_fn(move || {
-            let part: Vec<_> = rows.as_mut()?.take(PART_ROWS).collect();
+            let mut part = Vec::new();
+            let mut bytes = 0;
+            for (key, value) in rows.as_mut()?.take(PART_ROWS) {
+                bytes += value.as_ref().map_or(0, Bytes::len);
+                part.push((key, value));
+                if bytes >= PART_BYTES {
+                    break;
+                }
+            }
+
             let name = Bytes::from_static(Bucket::Key.name());
             (!part.is_empty()).then(|| SortedBatch { buckets: vec![(name, part)] })
         });

@@ -239,8 +239,8 @@ impl Replay {
             // If the compaction keeps a row of a revision, the revision's time and author must stay
             // too. `prune_before` deletes them for revisions that were not passed to `keep`, so
             // `keep` is called first.
-            for (revision, _, key) in &rows {
-                if self.machine.store().compaction_keeps(key, *revision, at) {
+            for (revision, is_tombstone, key) in &rows {
+                if self.machine.store().compaction_keeps(key, (*revision, *is_tombstone), at) {
                     pruner.keep(revision.main.0.cast_unsigned());
                 }
             }

@@ -16,6 +16,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use disk::{BlockFile, Disk, LockKind, OpenMode, WriteProfile};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
@@ -143,6 +144,10 @@ impl BlockFile for OsFile {
             }
         }
         Ok(done)
+    }
+
+    fn map(&self) -> io::Result<Bytes> {
+        platform::map_file(&self.file).map(Bytes::from_owner)
     }
 
     fn read_cached_at(&self, offset: u64, buf: &mut [u8]) -> usize {

@@ -135,7 +135,8 @@ impl WalError {
     }
 
     /// Converts an error of the file system to the matching variant.
-    pub(crate) fn io(operation: &'static str, path: &Path, source: io::Error) -> Self {
+    #[must_use]
+    pub fn io(operation: &'static str, path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();
         match source.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {

@@ -14,7 +14,6 @@ use types::{LogIndex, Term};
 use crate::WalError;
 use crate::record::{self, Kind, Metadata, Record, WalSnapshot};
 use crate::replay::{checked_kind, list_segments};
-use crate::snap::read_whole;
 
 /// The state recovered from a log's intact records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,7 +37,7 @@ impl Salvage {
         let mut salvage = Self::default();
         for (name, ..) in list_segments(disk, dir)? {
             let path = dir.join(name);
-            let bytes = disk.open(&path, OpenMode::Read).and_then(|file| read_whole(&*file));
+            let bytes = disk.open(&path, OpenMode::Read).and_then(|file| file.read_all());
             salvage.segment(&bytes.map_err(|error| WalError::io("read", &path, error))?);
         }
         Ok(salvage)

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use disk::{BlockFile, Disk, OpenMode};
+use disk::{Disk, OpenMode};
 use proto::raftpb::wire::{self, Reader};
 use proto::raftpb::{DecodeError, Snapshot, SnapshotMetadata};
 use types::{LogIndex, Term};
@@ -52,7 +52,7 @@ impl SnapStore {
     pub fn save_encoded(
         &self,
         metadata: &SnapshotMetadata,
-        encoded: &[u8],
+        encoded: &[Bytes],
     ) -> Result<PathBuf, WalError> {
         let name = names::snap(Term(metadata.term), LogIndex(metadata.index));
         let path = self.dir.join(&name);
@@ -62,7 +62,11 @@ impl SnapStore {
         // An interrupted attempt may have left a temporary file with the same name.
         let file = self.disk.open(&temp, OpenMode::CreateOrOpen).map_err(failed)?;
         file.set_len(0).map_err(failed)?;
-        file.write_at(0, encoded).map_err(failed)?;
+        let mut offset = 0;
+        for part in encoded {
+            file.write_at(offset, part).map_err(failed)?;
+            offset += part.len() as u64;
+        }
         file.sync_data().map_err(failed)?;
 
         // A snapshot record in the log may refer to this file, so its name must be durable too.
@@ -126,7 +130,7 @@ impl SnapStore {
         let path = self.dir.join(name);
         let failed = |source| WalError::io("read snapshot", &path, source);
         let file = self.disk.open(&path, OpenMode::Read).map_err(failed)?;
-        let bytes = read_whole(&*file).map_err(failed)?;
+        let bytes = file.map().map_err(failed)?;
         decode_file(&bytes)
             .map_err(|(offset, expected, found)| WalError::corrupt(&path, offset, expected, found))
     }
@@ -224,24 +228,19 @@ impl SnapStore {
     }
 }
 
-pub(crate) fn read_whole(file: &dyn BlockFile) -> std::io::Result<Bytes> {
-    let len = usize::try_from(file.len()?).map_err(std::io::Error::other)?;
-    let mut bytes = vec![0; len];
-    file.read_exact_at(0, &mut bytes)?;
-    Ok(bytes.into())
-}
-
-/// Encodes the content of a snapshot file: a checksum, then the snapshot.
+/// Encodes the content of a snapshot file: a checksum, then the snapshot. The result is in
+/// consecutive parts, so that the snapshot's data is not copied.
 #[must_use]
-pub fn encode_file(snapshot: &Snapshot) -> Vec<u8> {
-    /// Room for the two tags, the checksum and the length of the data.
-    const FRAMING_BYTES_MAX: usize = 16;
+pub fn encode_file(snapshot: &Snapshot) -> [Bytes; 3] {
+    let parts = snapshot.encode_parts();
+    let checksum = parts.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part));
+    let [before_data, data, after_data] = parts;
 
-    let data = snapshot.encode();
-    let mut out = Vec::with_capacity(data.len() + FRAMING_BYTES_MAX);
-    wire::put_uint(&mut out, 1, u64::from(crc32c::crc32c(&data)));
-    wire::put_text(&mut out, 2, &data);
-    out
+    let mut head = Vec::new();
+    wire::put_uint(&mut head, 1, u64::from(checksum));
+    wire::put_delimiter(&mut head, 2, snapshot.encoded_len());
+    head.extend_from_slice(&before_data);
+    [head.into(), data, after_data]
 }
 
 /// Decodes the content of a snapshot file. An error contains the offset of the corruption, the

@@ -154,6 +154,7 @@ impl Member {
                     memory_bytes: [0, 300, usize::MAX][(self.id.0 % 3) as usize],
                     total_bytes: usize::MAX,
                     sort_bytes: 5000,
+                    restored_bytes: usize::MAX,
                     keys_at_once: usize::from(self.id.0.is_multiple_of(4)),
                 },
                 _ => mvcc::Limits::NONE,

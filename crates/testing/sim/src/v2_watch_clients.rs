@@ -6,6 +6,7 @@
 //! Invariants: a client continues with the index after the last event that it received.
 //! Source:     etcd 3.4's v2 API.
 
+use member::V2Delivery;
 use member::v2_watch::{V2Events, V2Next, V2Watch};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -157,7 +158,10 @@ impl World {
     fn v2_read(&mut self, client: &mut Client) -> Result<(), Violation> {
         let Some(mut registered) = client.registered.take() else { return Ok(()) };
         while let Some(next) = poll_once(registered.events.next()) {
-            let V2Next::Event(notice) = next else { return Ok(()) };
+            let V2Next::Event(delivery) = next else { return Ok(()) };
+            let V2Delivery::InMemory(notice) = delivery else {
+                return Err(Violation::new("v2 watch", "a small event is not in memory"));
+            };
             let event = notice.event();
             let index = event.node.modified_index;
             let now_us = self.schedule.now_us();

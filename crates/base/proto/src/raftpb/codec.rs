@@ -201,6 +201,20 @@ impl Fields for Snapshot {
     }
 }
 
+impl Snapshot {
+    /// Encodes the snapshot without copying its data: returns what precedes the data, the data, and
+    /// what follows it.
+    #[must_use]
+    pub fn encode_parts(&self) -> [bytes::Bytes; 3] {
+        let (mut before, mut after) = (Vec::new(), Vec::new());
+        if !self.data.is_empty() {
+            wire::put_delimiter(&mut before, 1, self.data.len());
+        }
+        put_message(&mut after, 2, &self.metadata);
+        [before.into(), self.data.clone(), after.into()]
+    }
+}
+
 impl Fields for HardState {
     fn fields_len(&self) -> usize {
         wire::uint_len(1, self.term) + wire::uint_len(2, self.vote) + wire::uint_len(3, self.commit)
@@ -289,6 +303,26 @@ impl Message {
 
     /// Appends the encoding to `out`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
+        self.put_before_snapshot(out);
+        if let Some(snapshot) = self.sent_snapshot() {
+            put_message(out, 9, snapshot);
+        }
+        self.put_after_snapshot(out);
+    }
+
+    /// Encodes the message in consecutive parts, without copying the data of its snapshot.
+    #[must_use]
+    pub fn encode_parts(&self) -> Vec<bytes::Bytes> {
+        let Some(snapshot) = self.sent_snapshot() else { return vec![self.encode()] };
+        let (mut before, mut after) = (Vec::new(), Vec::new());
+        self.put_before_snapshot(&mut before);
+        wire::put_delimiter(&mut before, 9, snapshot.encoded_len());
+        self.put_after_snapshot(&mut after);
+        [&[before.into()][..], &snapshot.encode_parts(), &[after.into()]].concat()
+    }
+
+    #[inline]
+    fn put_before_snapshot(&self, out: &mut Vec<u8>) {
         wire::put_uint(out, 1, u64::from(self.message_type.number()));
         wire::put_uint(out, 2, self.to);
         wire::put_uint(out, 3, self.from);
@@ -299,9 +333,10 @@ impl Message {
             put_message(out, 7, entry);
         }
         wire::put_uint(out, 8, self.commit);
-        if let Some(snapshot) = self.sent_snapshot() {
-            put_message(out, 9, snapshot);
-        }
+    }
+
+    #[inline]
+    fn put_after_snapshot(&self, out: &mut Vec<u8>) {
         wire::put_uint(out, 10, u64::from(self.reject));
         wire::put_uint(out, 11, self.reject_hint);
         wire::put_bytes(out, 12, &self.context);

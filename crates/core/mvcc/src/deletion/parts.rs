@@ -195,10 +195,13 @@ impl List {
         Self { keys: keys.into_iter().collect(), taken: BTreeSet::new() }
     }
 
-    /// Removes and returns up to `keys_max` keys from the front, for the next step of the delete.
+    /// Removes and returns keys from the front while `fits` accepts them, for the next step.
     /// Keys at the very front that already have their tombstones (see [`List::take_key`]) are
     /// dropped instead; the first result is their number.
-    pub(super) fn take_first(&mut self, keys_max: usize) -> (usize, Vec<Bytes>) {
+    pub(super) fn take_first(
+        &mut self,
+        mut fits: impl FnMut(&[u8]) -> bool,
+    ) -> (usize, Vec<Bytes>) {
         // The leading keys that already have their tombstones are removed from `taken` by the
         // closure, and from `keys` by `drain`.
         let skipped = self.keys.iter().take_while(|key| self.taken.remove(*key)).count();
@@ -206,7 +209,8 @@ impl List {
 
         // The tombstones of one step get consecutive sub revisions. A key in `taken` has used its
         // sub revision already, so the step must end before the first key in `taken`.
-        let count = self.position(self.taken.first().map(AsRef::as_ref)).min(keys_max);
+        let consecutive = self.position(self.taken.first().map(AsRef::as_ref));
+        let count = self.keys.range(..consecutive).take_while(|key| fits(key)).count();
         (skipped, self.keys.drain(..count).collect())
     }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use mvcc::kv::KvView;
 use mvcc::{Limits, Restorer, Run, Store};
+use proto::etcdserverpb::DeleteRangeRequest;
 use types::{EtcdError, LeaseId, RevKey, Revision};
 
 use crate::rows::{Fixture, bytes, put, put_op, range, show_all, success};
@@ -67,7 +68,7 @@ fn deleted_keys_are_not_counted() {
 fn a_kept_tombstone_is_removed_by_the_next_compaction() {
     let mut fixture = fixture();
     fixture.compact_fully(8);
-    assert_eq!(fixture.store.index_len(), 3);
+    assert_eq!((mains(&fixture), fixture.store.index_len()), (vec![5, 6, 8], 2));
     fixture.put("d", "1");
     fixture.compact_fully(9);
     assert_eq!(mains(&fixture), [5, 6, 9]);
@@ -100,6 +101,41 @@ fn an_interrupted_compaction_resumes_after_a_restart() {
 }
 
 #[test]
+fn a_tombstone_at_the_compacted_revision_keeps_its_row_but_no_memory() {
+    let mut fixture = Fixture::default();
+    fixture.put("a", "1");
+    let delete = DeleteRangeRequest { key: "a".into(), ..DeleteRangeRequest::default() };
+    let outcome = fixture.store.delete_range(&delete);
+    fixture.rows.write(&outcome.ops);
+    fixture.compact(3).unwrap();
+
+    // A member repeats the compaction if it installs a snapshot meanwhile.
+    for _ in 0..2 {
+        let batch = fixture.rows.batch(RevKey::default(), 3, 9);
+        fixture.rows.write(&fixture.store.compact_step(&batch, Revision(3)));
+        assert_eq!((mains(&fixture), fixture.store.index_bytes()), (vec![3], 0));
+        assert_eq!(fixture.store, fixture.rows.restore().store);
+    }
+
+    fixture.put("b", "1");
+    assert_eq!(fixture.store.freed_at(b"a", RevKey::new(Revision(3), 0)), Some(Revision(4)));
+}
+
+#[test]
+fn a_full_run_stays_full_when_its_sort_frees_old_revisions() {
+    let mut fixture = Fixture::default();
+    let value = "v".repeat(1000).leak();
+    (0..10).for_each(|_| _ = fixture.put("a", value));
+    let mut run = Run::new(Limits { sort_bytes: 10_000, ..Limits::NONE }, 1);
+    for (revision, (is_tombstone, row)) in &fixture.rows.key {
+        run.push(*revision, *is_tombstone, row).unwrap();
+    }
+
+    run.sort();
+    assert!(run.is_full());
+}
+
+#[test]
 fn a_compaction_step_deletes_nothing_beyond_the_compacted_revision() {
     let mut fixture = fixture();
     fixture.compact(3).unwrap();
@@ -112,7 +148,7 @@ fn a_compaction_step_deletes_nothing_beyond_the_compacted_revision() {
 fn compaction_keeps_returns_false_for_superseded_rows_and_unknown_keys() {
     let fixture = fixture();
     let keeps = |key: &str, main, at| {
-        fixture.store.compaction_keeps(key.as_bytes(), RevKey::new(main, 0), at)
+        fixture.store.compaction_keeps(key.as_bytes(), (RevKey::new(main, 0), false), at)
     };
     assert!(
         keeps("a", Revision(3), Revision(3))

@@ -148,7 +148,7 @@ fn the_hash_computed_during_compaction_equals_the_hash_before_compaction() {
         fixture.compact(at).unwrap();
         let mut computed = CompactionHash::new(Revision(at), Revision(previous));
         for row in fixture.rows.batch(RevKey::default(), at, usize::MAX) {
-            let is_kept = fixture.store.compaction_keeps(&row.2, row.0, Revision(at));
+            let is_kept = fixture.store.compaction_keeps(&row.2, (row.0, row.1), Revision(at));
             computed.add(row.0, row.1, &fixture.rows.key[&row.0].1, is_kept);
             fixture.rows.write(&fixture.store.compact_step(&[row], Revision(at)));
         }

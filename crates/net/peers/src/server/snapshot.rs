@@ -12,6 +12,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use disk::Spool;
 use http::{Method, Request, StatusCode};
 use hyper::body::Incoming;
 use proto::raftpb::{DecodeError, Message, MessageType};
@@ -22,7 +23,7 @@ use super::reply::{self, Reply};
 use super::requests::{closing, next_data, with_cluster_id};
 use crate::api::{SnapshotSink, SnapshotWriter};
 use crate::limits;
-use crate::message_codec::{Decoder, StreamError};
+use crate::message_codec::{StreamError, take_u64};
 use crate::transport::Transport;
 
 /// Receives a snapshot and responds to the request.
@@ -55,11 +56,19 @@ enum ReadError {
     TooLong,
     #[error("{0}")]
     Malformed(#[from] StreamError),
+    #[error("{0}")]
+    NotStored(#[from] io::Error),
 }
 
 async fn store(transport: Transport, mut body: Incoming) -> Reply {
-    let (message, rest) = match read_message(&mut body).await {
+    let shared = transport.shared();
+    let sink = shared.api.receive_snapshot();
+    let (message, rest) = match read_message(&mut body, sink.spool()).await {
         Ok(read) => read,
+        Err(ReadError::NotStored(error)) => {
+            tracing::warn!(%error, "v2 tree of a snapshot was not saved");
+            return closing(error_processing(&format!("failed to save KV snapshot ({error})")));
+        }
         Err(error) => {
             let text = format!("failed to decode raft message ({error})");
             return closing(reply::error(StatusCode::BAD_REQUEST, &text));
@@ -68,10 +77,8 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
     if message.message_type != MessageType::Snap {
         return closing(reply::error(StatusCode::BAD_REQUEST, "wrong raft message type"));
     }
-    let shared = transport.shared();
     let stats = shared.stats.find(NodeId(message.from));
     let from = NodeId(message.from);
-    let sink = shared.api.receive_snapshot();
     let transfer = stats.snapshots_in.begin();
     let permit = shared.snapshots_in.try_acquire();
     let saved = match permit {
@@ -111,23 +118,45 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
 
 /// Reads the message at the beginning of the body. Also returns the bytes after it in the same
 /// chunk, which belong to the database.
-async fn read_message(body: &mut Incoming) -> Result<(Message, BytesMut), ReadError> {
-    let mut decoder = Decoder::new(limits::SNAPSHOT_MESSAGE_BYTES_MAX);
-    loop {
-        match decoder.next_message() {
-            Ok(Some(message)) => return Ok((message, decoder.into_rest())),
-            Ok(None) => {}
-            Err(StreamError::TooLong { .. }) => return Err(ReadError::TooLong),
-            Err(StreamError::Decode(DecodeError::Truncated { .. })) => {
-                return Err(ReadError::CutShort);
-            }
-            Err(error) => return Err(error.into()),
+async fn read_message(
+    body: &mut Incoming,
+    mut spool: Spool,
+) -> Result<(Message, BytesMut), ReadError> {
+    let mut pending = BytesMut::new();
+    let announced = loop {
+        if let Some(length) = take_u64(&mut pending) {
+            break length;
         }
         match next_data(body).await {
-            Ok(Some(data)) => decoder.push(&data),
-            Ok(None) if decoder.is_empty() => return Err(ReadError::Empty),
+            Ok(Some(data)) => pending.extend_from_slice(&data),
+            Ok(None) if pending.is_empty() => return Err(ReadError::Empty),
             Ok(None) | Err(_) => return Err(ReadError::CutShort),
         }
+    };
+    let left = usize::try_from(announced).ok();
+    let left = left.filter(|left| *left <= limits::SNAPSHOT_MESSAGE_BYTES_MAX);
+    let mut left = left.ok_or(ReadError::TooLong)?;
+
+    while left > 0 {
+        let chunk_bytes = left.min(limits::SNAPSHOT_CHUNK_BYTES);
+        while pending.len() < chunk_bytes {
+            let Ok(Some(data)) = next_data(body).await else { return Err(ReadError::CutShort) };
+            pending.extend_from_slice(&data);
+        }
+
+        let chunk = pending.split_to(chunk_bytes);
+        left -= chunk_bytes;
+        spool = blocking(move || {
+            spool.write(&chunk);
+            Ok(spool)
+        })
+        .await?;
+    }
+
+    match Message::decode(blocking(move || spool.finish()).await?) {
+        Ok(message) => Ok((message, pending)),
+        Err(DecodeError::Truncated { .. }) => Err(ReadError::CutShort),
+        Err(error) => Err(StreamError::from(error).into()),
     }
 }
 

@@ -256,9 +256,11 @@ fn a_recorded_go_snapshot_request_decodes_to_its_message_and_database() {
     assert_eq!(snapshot.data.len(), 10_574);
     assert!(snapshot.data.starts_with(b"{") && snapshot.data.ends_with(b"}"));
     // The database begins with the meta page of bbolt: page number, flag of its type, magic number.
-    let database = decoder.into_rest();
+    let length = u64::from_be_bytes(*SNAPSHOT.first_chunk().expect("recorded bytes"));
+    let database = &SNAPSHOT[8 + usize::try_from(length).expect("recorded bytes")..];
     assert_eq!(hex(&database[..24]), "00000000000000000400000000000000edda0ced02000000");
     assert_eq!(Message::decode(message.encode()).expect("recorded bytes"), message);
+    assert_eq!(message.encode_parts().concat(), message.encode());
 }
 
 #[track_caller]

@@ -46,7 +46,7 @@ impl FakeNode {
     fn new() -> Arc<Self> {
         let disk = SimDisk::new(7);
         disk.disk().create_dir_all(Path::new(SNAP_DIR)).unwrap();
-        let sink = Arc::new(DiskSink::new(disk.disk(), Path::new(SNAP_DIR)));
+        let sink = Arc::new(DiskSink::new(disk.disk(), Path::new(SNAP_DIR), 1000));
         let (seen, removed, step_error) = Default::default();
         Arc::new(Self { seen, removed, step_error, disk, sink })
     }

@@ -4,12 +4,14 @@
 use std::future::Future;
 
 use api::v2_users::V2Store;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use membership::strict::Rule;
 use membership::{ClusterVersion, Member as ClusterMember, Release};
 use proto::etcdserverpb::{AlarmMember, RangeRequest};
 use proto::stamp::Author;
 use proto::v2_request::V2Request;
-use runtime::{Handle, V2Watch};
+use runtime::{Handle, V2Delivery, V2Watch};
 use types::{ClusterId, EtcdError, LogIndex, NodeId, Term, V2Error};
 use v2store::{Event, Stats, Watch};
 
@@ -24,6 +26,9 @@ pub(crate) struct Position {
 
 /// The result of a v2 read, and the memory of its response.
 pub(crate) type LargeRead = (Result<Event, V2Error>, Option<shares::Grant>);
+
+/// Runs [`Handle::v2_event_body`] for one client.
+pub(crate) type EventBodies = Box<dyn Fn(V2Delivery) -> BoxFuture<'static, Option<Bytes>> + Send>;
 
 /// The data and operations of a member that the HTTP endpoints use.
 pub(crate) trait Member: V2Store {
@@ -89,6 +94,8 @@ pub(crate) trait Member: V2Store {
         &self,
         watch: Watch,
     ) -> impl Future<Output = Result<Result<V2Watch, V2Error>, EtcdError>> + Send;
+    /// Prepares the large events of the current client's watcher for sending.
+    fn v2_event_bodies(&self) -> EventBodies;
     /// Proposes a v2 request to the raft log.
     fn propose_v2(
         &self,
@@ -211,6 +218,14 @@ impl Member for Handle {
         self.watch_v2(watch).await
     }
 
+    fn v2_event_bodies(&self) -> EventBodies {
+        let (handle, client) = (self.clone(), self.client());
+        Box::new(move |delivery| {
+            let (handle, client) = (handle.clone(), client.clone());
+            Box::pin(async move { handle.v2_event_body(&client, delivery).await })
+        })
+    }
+
     fn propose_v2(
         &self,
         request: V2Request,
@@ -225,7 +240,7 @@ impl Member for Handle {
 
     async fn read_one_key(&self) -> Result<(), EtcdError> {
         // If key and range end are both the smallest key, the range is the whole store.
-        let smallest = bytes::Bytes::from_static(b"\0");
+        let smallest = Bytes::from_static(b"\0");
         let request = RangeRequest {
             key: smallest.clone(),
             range_end: smallest,

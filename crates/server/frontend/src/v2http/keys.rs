@@ -138,7 +138,14 @@ async fn carry_out(
     match execute(member, operation, &mut parsed.request, author).await {
         Ok(Outcome::Event(event)) => {
             metrics.v2_succeeded(method, began.elapsed());
-            event_reply(member, &event, parsed.no_value_on_success).into()
+            if is_store(event.action) && parsed.no_value_on_success {
+                return event_reply(member, &event, json::action_body(&event)).into();
+            }
+            if operation == Operation::Write && event.text_bytes() > limits::RESPONSE_SMALL_BYTES {
+                return event_reply(member, &event, Box::pin(large_write_body(&event)).await)
+                    .into();
+            }
+            event_reply(member, &event, json::event_body(&event, now_unix_ns())).into()
         }
         Ok(Outcome::Large(event, memory)) => {
             metrics.v2_succeeded(method, began.elapsed());
@@ -146,7 +153,8 @@ async fn carry_out(
         }
         Ok(Outcome::Watch(watch, memory)) => {
             let client = parts.extensions.get::<ClientProbe>().cloned();
-            let body = ReplyBody::Watch(WatchBody::new(watch.events, client, memory));
+            let bodies = member.v2_event_bodies();
+            let body = ReplyBody::Watch(WatchBody::new(watch.events, bodies, client, memory));
             V2Response::Streamed(streamed_reply(member, watch.index, body))
         }
         Err(failure) => {
@@ -243,17 +251,33 @@ pub(super) async fn write(
     Ok(member.propose_v2(request, author).await??)
 }
 
-fn event_reply(member: &impl Member, event: &Event, no_value: bool) -> Reply {
-    let status = if event.is_created { StatusCode::CREATED } else { StatusCode::OK };
-    let is_store = match event.action {
+/// Whether `noValueOnSuccess` applies to this action.
+fn is_store(action: Action) -> bool {
+    match action {
         Action::Set | Action::Create | Action::Update | Action::CompareAndSwap => true,
         Action::Get | Action::Delete | Action::CompareAndDelete | Action::Expire => false,
+    }
+}
+
+/// Waits for memory before it encodes the response to a write, which has the new and the old value.
+async fn large_write_body(event: &Event) -> Bytes {
+    let encode = || json::event_body(event, now_unix_ns());
+    let Some(client) = Client::current() else { return encode().into() };
+
+    // The write was applied, so its response is sent even if the wait fails.
+    let demand = json::event_bytes_max(event).into();
+    let memory = match client.acquire_or_explain(Resource::ResponseMemory, demand).await {
+        Ok(memory) => memory,
+        Err(_) => client.overdraw(Resource::ResponseMemory, demand),
     };
-    let body = if is_store && no_value {
-        json::action_body(event)
-    } else {
-        json::event_body(event, now_unix_ns())
-    };
+
+    let body = encode();
+    memory.allocated();
+    memory.into_transfer().attach_encoded(body)
+}
+
+fn event_reply(member: &impl Member, event: &Event, body: impl Into<Bytes>) -> Reply {
+    let status = if event.is_created { StatusCode::CREATED } else { StatusCode::OK };
     let mut reply = reply::json(status, body);
     set_position(member, reply.headers_mut(), event.index);
     reply

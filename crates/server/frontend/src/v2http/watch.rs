@@ -15,9 +15,12 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http_body::{Body, Frame};
 use httpserver::ClientProbe;
-use runtime::{V2Events, V2Next};
+use runtime::{V2Delivery, V2Events, V2Next};
 use shares::Grant;
 use tokio::sync::watch;
+use types::limits;
+
+use crate::http::member::EventBodies;
 
 /// The keys of a watch, in the extensions of its response.
 #[derive(Clone)]
@@ -32,11 +35,31 @@ type Check = Box<dyn Fn() -> BoxFuture<'static, bool> + Send>;
 /// The events of a watch, as far as its client may see them.
 struct Source {
     events: V2Events,
+    bodies: EventBodies,
     guard: Option<(watch::Receiver<()>, Check)>,
 }
 
+/// The next line of a watch's response, or `None` at its end.
+type Line = Option<Result<Bytes, WatchAbortedError>>;
+
 impl Source {
-    async fn next(&mut self) -> V2Next {
+    async fn next_line(&mut self) -> Line {
+        let delivery = match self.next_event().await {
+            V2Next::Event(delivery) => delivery,
+            V2Next::End => return None,
+            V2Next::Cut => return Some(Err(WatchAbortedError)),
+        };
+
+        // Like a small response, a small event needs no reservation.
+        if let V2Delivery::InMemory(notice) = &delivery
+            && notice.event().text_bytes() <= limits::RESPONSE_SMALL_BYTES
+        {
+            return Some(Ok(notice.body()));
+        }
+        Some((self.bodies)(delivery).await.ok_or(WatchAbortedError))
+    }
+
+    async fn next_event(&mut self) -> V2Next {
         let Some((changes, check)) = &mut self.guard else { return self.events.next().await };
         let mut next = std::pin::pin!(self.events.next());
         loop {
@@ -76,7 +99,7 @@ pub struct WatchBody {
 
 enum State {
     Idle(Box<Source>),
-    Waiting(BoxFuture<'static, (V2Next, Box<Source>)>),
+    Waiting(BoxFuture<'static, (Line, Box<Source>)>),
     Over,
 }
 
@@ -88,11 +111,12 @@ pub struct WatchAbortedError;
 impl WatchBody {
     pub(super) fn new(
         events: V2Events,
+        bodies: EventBodies,
         client: Option<ClientProbe>,
         memory: Option<Grant>,
     ) -> Self {
         Self {
-            state: State::Idle(Box::new(Source { events, guard: None })),
+            state: State::Idle(Box::new(Source { events, bodies, guard: None })),
             client,
             _memory: memory.map(Box::new),
         }
@@ -125,31 +149,20 @@ impl Body for WatchBody {
     ) -> Poll<Option<Result<Frame<Bytes>, WatchAbortedError>>> {
         self.state = match std::mem::replace(&mut self.state, State::Over) {
             State::Idle(mut source) => {
-                State::Waiting(Box::pin(async move { (source.next().await, source) }))
+                State::Waiting(Box::pin(async move { (source.next_line().await, source) }))
             }
             state => state,
         };
         let State::Waiting(next) = &mut self.state else { return Poll::Ready(None) };
-        let Poll::Ready((next, source)) = next.as_mut().poll(context) else {
+        let Poll::Ready((line, source)) = next.as_mut().poll(context) else {
             ready!(self.poll_client(context));
             self.state = State::Over;
             return Poll::Ready(None);
         };
-        Poll::Ready(match next {
-            V2Next::Event(notice) => {
-                self.state =
-                    if source.events.is_over() { State::Over } else { State::Idle(source) };
-                Some(Ok(Frame::data(notice.body())))
-            }
-            V2Next::End => {
-                self.state = State::Over;
-                None
-            }
-            V2Next::Cut => {
-                self.state = State::Over;
-                Some(Err(WatchAbortedError))
-            }
-        })
+
+        let goes_on = matches!(line, Some(Ok(_))) && !source.events.is_over();
+        self.state = if goes_on { State::Idle(source) } else { State::Over };
+        Poll::Ready(line.map(|line| line.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {

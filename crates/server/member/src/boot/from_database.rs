@@ -16,6 +16,7 @@ use wal::{Wal, WalSnapshot};
 use super::{BootError, catch_up_database, consistent_index, settings_of, wal_options};
 use crate::options::Options;
 use crate::shared::history::ViewSource;
+use crate::tree_json::tree_json;
 
 /// The row of the bucket `meta` that etcd writes since 3.6.
 const STORAGE_VERSION: &[u8] = b"storageVersion";
@@ -81,7 +82,7 @@ pub(super) fn supply_snapshot(
     let (machine, _) = Machine::restore(&source, settings_of(options, log.metadata), base)?;
     let conf_state = machine.membership().conf_state();
     let metadata = SnapshotMetadata { conf_state: conf_state.clone(), index, term };
-    snaps.save(&Snapshot { data: machine.v2().to_json().into(), metadata })?;
+    snaps.save(&Snapshot { data: tree_json(machine.v2(), options)?, metadata })?;
 
     // Startup uses a snapshot file only if the log has its record, and ignores a record above the
     // commit index. A snapshot after `record` therefore needs a new record and a new commit index.

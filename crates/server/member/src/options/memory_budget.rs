@@ -19,9 +19,9 @@ const IN_FLIGHT_DIVISOR: u64 = 32;
 const SORT_DIVISOR: usize = 8;
 /// The part of that share which is left to the allocator, because it cannot return all freed rows.
 const SORT_RESERVE_BYTES: usize = 8 << 20;
-/// The entries after the last snapshot may take 1/4 of the memory. Only a large v2 tree lets them
+/// The entries after the last snapshot may take 1/8 of the memory. Only a large v2 tree lets them
 /// grow that far.
-const REPLAY_DIVISOR: u64 = 4;
+const REPLAY_DIVISOR: u64 = 8;
 /// The events of one revision may always take 1/16 of the memory, and more if more is free.
 const REVISION_DIVISOR: usize = 16;
 /// Each buffer of rows or watch events may take 1/64 of the memory.
@@ -39,8 +39,8 @@ pub struct MemoryBudget {
     /// Limit for the applied changes that are not in the database file yet; at most
     /// [`limits::OVERLAY_BYTES_MAX`].
     pub overlay_bytes: usize,
-    /// Limit for the applied revisions that wait to be sent to watchers; at most
-    /// [`limits::WATCH_PUBLISH_BYTES`].
+    /// Limit for the applied revisions that wait to be sent to watchers, and likewise for v2 events;
+    /// at most [`limits::WATCH_PUBLISH_BYTES`].
     pub watch_publish_bytes: usize,
     /// Limit for the latest revisions that are kept in memory while a watcher is behind; at most
     /// [`limits::WATCH_RECENT_BYTES`].
@@ -48,6 +48,10 @@ pub struct MemoryBudget {
 }
 
 impl MemoryBudget {
+    /// By default, values may use the memory limit divided by this number. The rest is for the
+    /// index, the log, requests and the page cache, from which further values are read.
+    pub const VALUES_DIVISOR: usize = 4;
+
     /// Returns the limits for a process that may use this many bytes.
     #[must_use]
     pub fn of(memory_bytes: u64) -> Self {
@@ -82,10 +86,15 @@ impl MemoryBudget {
     /// Returns the limits of a key-value store that may hold `value_bytes` of values.
     #[must_use]
     pub fn store_limits(&self, value_bytes: usize, keys_at_once: usize) -> mvcc::Limits {
+        let sort_bytes = (self.total_bytes / SORT_DIVISOR).saturating_sub(SORT_RESERVE_BYTES);
+        // An operator who asks for more values than the default knows that the keys leave room.
+        let is_raised = value_bytes > self.total_bytes / Self::VALUES_DIVISOR;
+
         mvcc::Limits {
             memory_bytes: value_bytes,
             total_bytes: KeyMemory::new(0, self.total_bytes).overwrite_limit_bytes,
-            sort_bytes: (self.total_bytes / SORT_DIVISOR).saturating_sub(SORT_RESERVE_BYTES),
+            sort_bytes,
+            restored_bytes: if is_raised { usize::MAX } else { sort_bytes },
             keys_at_once,
         }
     }

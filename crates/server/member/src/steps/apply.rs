@@ -92,6 +92,7 @@ impl Step for Apply {
             (ToApply::V2Leave(id), _) => self.v2_watchers.leave(id),
             (ToApply::Resize(memory, value_bytes), _) => {
                 self.shared.tuning.memory = *memory;
+                self.v2_watchers.resize(&memory);
                 self.settings.store =
                     memory.store_limits(value_bytes, self.settings.store.keys_at_once);
                 self.shared.state.write().machine.set_store_limits(self.settings.store);
@@ -192,7 +193,7 @@ impl Apply {
                 snapshot_index,
             ),
             generation: Generation::default(),
-            v2_watchers: V2Watchers::new(leave, shared.closing.subscribe()),
+            v2_watchers: V2Watchers::new(leave, shared.closing.subscribe(), &shared.tuning.memory),
             reported: LogIndex(0),
             alarm_proposed_at: None,
         }

@@ -159,7 +159,7 @@ impl Compact {
             // time.
             let is_kept = self.shared.state.read().machine.store().compaction_keeps(
                 row.key,
-                row.revision,
+                (row.revision, row.is_tombstone),
                 at,
             );
             if let Some(hash) = &mut self.hash {

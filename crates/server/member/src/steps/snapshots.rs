@@ -6,7 +6,6 @@
 use std::collections::VecDeque;
 
 use apply::Frozen;
-use bytes::Bytes;
 use consensus::Input;
 use proto::raftpb::{Snapshot, SnapshotMetadata};
 use types::LogIndex;
@@ -20,6 +19,7 @@ use crate::options::Options;
 use crate::steps::handles::SnapshotsHandles;
 use crate::steps::purge::Purge;
 use crate::steps::snap_file;
+use crate::tree_json::tree_json;
 
 /// Saves local snapshots, builds snapshots for followers, and deletes old files. Encoding a large
 /// v2 tree is slow, so it has a step of its own, where it delays neither raft nor apply.
@@ -56,7 +56,7 @@ impl Snapshots {
             return Ok(());
         }
 
-        let snapshot = raft_snapshot(frozen);
+        let snapshot = raft_snapshot(frozen, &self.shared.options)?;
         let SnapshotsHandles { clock, stats, .. } = &self.shared;
         let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
         self.saved = (frozen.index, snapshot.data.len() as u64);
@@ -136,11 +136,8 @@ impl Step for Snapshots {
             Some(ToSnapshots::ForFollower(frozen, view)) => {
                 // Corruption must not spread to the follower.
                 view.check().map_err(FatalError::during("send snapshot"))?;
-                host.send(Message::Raft(ToRaft::Snapshot(
-                    raft_snapshot(&frozen),
-                    view,
-                    frozen.term_jumps,
-                )));
+                let snapshot = raft_snapshot(&frozen, &self.shared.options).map_err(fatal)?;
+                host.send(Message::Raft(ToRaft::Snapshot(snapshot, view, frozen.term_jumps)));
             }
             Some(ToSnapshots::Installed(index)) => self.newest = self.newest.max(index),
         }
@@ -151,13 +148,13 @@ impl Step for Snapshots {
 }
 
 /// Builds a raft snapshot from the state in `frozen`. Its data is the v2 tree as JSON.
-fn raft_snapshot(frozen: &Frozen) -> Snapshot {
-    Snapshot {
-        data: Bytes::from(frozen.v2.to_json()),
+fn raft_snapshot(frozen: &Frozen, options: &Options) -> Result<Snapshot, WalError> {
+    Ok(Snapshot {
+        data: tree_json(&frozen.v2, options)?,
         metadata: SnapshotMetadata {
             conf_state: frozen.conf_state.clone(),
             index: frozen.index.0,
             term: frozen.term.0,
         },
-    }
+    })
 }

@@ -6,8 +6,6 @@
 //!             if events that it needed were deleted before it could check them.
 //! Source:     docs/decisions/0032-v2-history-in-rows.md; internals/api-quirks.md.
 
-use std::sync::Arc;
-
 use mvcc::HistoryError;
 use tokio::sync::oneshot;
 use types::{V2Error, limits};
@@ -18,9 +16,9 @@ use crate::host::Host;
 use crate::message::ToV2Search;
 use crate::steps::handles::V2SearchHandles;
 use crate::v2_watch::history::EventRows;
-use crate::v2_watch::notice::V2Notice;
+use crate::v2_watch::notice::V2Delivery;
 
-type Found = Result<Option<Arc<V2Notice>>, V2Error>;
+type Found = Result<Option<V2Delivery>, V2Error>;
 
 /// Serves all waiting searches with one scan of the v2 history (a *pass*). A search that arrives
 /// during a pass joins it, unless the pass has already gone past the first event that the search
@@ -90,9 +88,7 @@ fn read_chunk(
         (EventRows::pin(&published.overlay, shared.state.view(), from..end), end)
     };
 
-    let next = rows.search(searches, |reply, notice| {
-        drop(reply.send(Ok(Some(Arc::clone(notice)))));
-    })?;
+    let next = rows.search(searches, |reply, found| drop(reply.send(Ok(Some(found)))))?;
     if next >= end {
         // The whole chunk was read. An empty chunk means that the history has ended.
         return Ok(if from < end { next } else { u64::MAX });

@@ -13,7 +13,7 @@ use v2store::{EventHead, Searches};
 
 use crate::shared::Shared;
 use crate::shared::history::read_error;
-use crate::v2_watch::notice::V2Notice;
+use crate::v2_watch::notice::{Offer, V2Delivery, V2EventRow, V2Notice};
 
 /// A read snapshot of the database rows for a range of v2 events. Later writes do not change it.
 pub(crate) struct EventRows {
@@ -105,7 +105,7 @@ impl EventRows {
     pub(crate) fn search<T>(
         &self,
         searches: &mut Searches<T>,
-        mut respond: impl FnMut(T, &Arc<V2Notice>),
+        mut respond: impl FnMut(T, V2Delivery),
     ) -> Result<u64, HistoryError> {
         self.visit(|index, row| {
             // The event's path and flags (`EventHead`) are enough to find the matching searches, so
@@ -113,11 +113,30 @@ impl EventRows {
             let responded = searches.served_by(index, EventHead::parse(row)?);
             if !responded.is_empty() {
                 let event = event_rows::decode(index, row)?;
-                let notice = Arc::new(V2Notice::new(Arc::new(event)));
-                responded.into_iter().for_each(|tag| respond(tag, &notice));
+
+                // Each search may find another event. A large one is read again once its client has
+                // the memory for it.
+                let fits = false;
+                let mut offer = Offer::new(Arc::new(V2Notice::new(Arc::new(event))), fits);
+                responded.into_iter().for_each(|tag| respond(tag, offer.for_watcher(0)));
             }
             Some(())
         })
+    }
+}
+
+impl V2EventRow {
+    /// Reads the event, which may block. Returns `None` if the history no longer has it.
+    ///
+    /// # Errors
+    /// The database cannot be read, or the row is malformed.
+    pub fn read(self, shared: &Shared) -> Result<Option<V2Notice>, HistoryError> {
+        let mut event = None;
+        EventRows::pin_kept(shared, self.index..self.index + 1).visit(|index, row| {
+            event = Some(event_rows::decode(index, row)?);
+            Some(())
+        })?;
+        Ok(event.map(|event| V2Notice::new(Arc::new(event))))
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use types::limits;
 use v2store::WatcherId;
 
-use crate::v2_watch::notice::V2Notice;
+use crate::v2_watch::notice::V2Delivery;
 
 /// Limit for the unread events of one watcher, even if all of them come from one log entry.
 const EVENTS_MAX: usize = limits::V2_WATCHER_EVENTS_MAX + limits::V2_WATCHER_BURST_MAX;
@@ -20,7 +20,8 @@ const EVENTS_MAX: usize = limits::V2_WATCHER_EVENTS_MAX + limits::V2_WATCHER_BUR
 /// A function that removes a watcher from the registry of all v2 watchers ([`super::V2Watchers`]).
 pub type V2Leave = Arc<dyn Fn(WatcherId) + Send + Sync>;
 
-/// Number and size of the events that were sent to one watcher and not read yet.
+/// Number of the events that were sent to one watcher and not read yet, and the size of those among
+/// them that are in memory.
 #[derive(Default)]
 struct Waiting {
     events: AtomicUsize,
@@ -30,7 +31,7 @@ struct Waiting {
 /// The sending end of a watcher's channel, which the registry owns. The channel itself has no
 /// limit, so call [`EventSender::has_room`] before sending.
 pub(super) struct EventSender {
-    sender: UnboundedSender<Arc<V2Notice>>,
+    sender: UnboundedSender<V2Delivery>,
     waiting: Arc<Waiting>,
 }
 
@@ -38,16 +39,15 @@ impl EventSender {
     /// Returns whether one more event may be sent to the watcher. `position` is the number of
     /// earlier events from the same log entry. The client cannot have read those events yet,
     /// because a [`Batch`] sends all events of an entry together, after the last has been added. So
-    /// the limits on the number of unread events are raised by `position`, up to [`EVENTS_MAX`].
+    /// the limit on the number of unread events is raised by `position`, up to [`EVENTS_MAX`].
     pub(super) fn has_room(&self, position: usize) -> bool {
         let events = self.waiting.events.load(Ordering::Relaxed);
-        let bytes = self.waiting.bytes.load(Ordering::Relaxed);
+        events < (limits::V2_WATCHER_EVENTS_MAX + position).min(EVENTS_MAX)
+    }
 
-        // etcd queues 100 events of any size, so the size limit applies only beyond that number.
-        let is_within_size = events < limits::V2_WATCHER_EVENTS_SURE + position
-            || bytes < limits::V2_WATCHER_BYTES_MAX;
-        let is_within_count = events < (limits::V2_WATCHER_EVENTS_MAX + position).min(EVENTS_MAX);
-        is_within_size && is_within_count
+    /// Returns the size of the unread events that are in memory.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.waiting.bytes.load(Ordering::Relaxed)
     }
 }
 
@@ -55,7 +55,7 @@ impl EventSender {
 /// watcher from the registry.
 pub(super) struct EventReceiver {
     id: WatcherId,
-    receiver: UnboundedReceiver<Arc<V2Notice>>,
+    receiver: UnboundedReceiver<V2Delivery>,
     waiting: Arc<Waiting>,
     leave: V2Leave,
 }
@@ -63,11 +63,11 @@ pub(super) struct EventReceiver {
 impl EventReceiver {
     /// Returns the next event, or `None` once the registry has removed the watcher and all queued
     /// events have been read.
-    pub(super) async fn receive(&mut self) -> Option<Arc<V2Notice>> {
-        let notice = self.receiver.recv().await?;
+    pub(super) async fn receive(&mut self) -> Option<V2Delivery> {
+        let delivery = self.receiver.recv().await?;
         self.waiting.events.fetch_sub(1, Ordering::Relaxed);
-        self.waiting.bytes.fetch_sub(notice.text_bytes(), Ordering::Relaxed);
-        Some(notice)
+        self.waiting.bytes.fetch_sub(delivery.held_bytes(), Ordering::Relaxed);
+        Some(delivery)
     }
 }
 
@@ -95,40 +95,25 @@ pub(super) fn connect(id: WatcherId, leave: V2Leave) -> (EventSender, EventRecei
     (line, EventReceiver { id, receiver, waiting, leave })
 }
 
-/// An event on its way to one watcher.
-struct Delivery {
-    notice: Arc<V2Notice>,
-    sender: UnboundedSender<Arc<V2Notice>>,
-    waiting: Arc<Waiting>,
-}
-
 /// Collects the events of one log entry for their watchers, and sends them all in [`Batch::send`].
-///
-/// A client cannot read an event before it is sent. So the event's size counts towards the
-/// watcher's limit of unread bytes only from `send` on. Otherwise one entry with many large events
-/// could exceed the limit, and disconnect a client that reads promptly.
+/// So a connection is woken once for all its events.
 #[derive(Default)]
-pub(super) struct Batch(Vec<Delivery>);
+pub(super) struct Batch(Vec<(UnboundedSender<V2Delivery>, V2Delivery)>);
 
 impl Batch {
     /// Adds an event for one watcher.
-    pub(super) fn add(&mut self, line: &EventSender, notice: &Arc<V2Notice>) {
+    pub(super) fn add(&mut self, line: &EventSender, delivery: V2Delivery) {
         line.waiting.events.fetch_add(1, Ordering::Relaxed);
-        self.0.push(Delivery {
-            notice: Arc::clone(notice),
-            sender: line.sender.clone(),
-            waiting: Arc::clone(&line.waiting),
-        });
+        line.waiting.bytes.fetch_add(delivery.held_bytes(), Ordering::Relaxed);
+        self.0.push((line.sender.clone(), delivery));
     }
 
     /// Sends the events.
     pub(super) fn send(self) {
-        for Delivery { notice, sender, waiting } in self.0 {
-            // Count the bytes before sending, because the receiver subtracts them on arrival.
-            waiting.bytes.fetch_add(notice.text_bytes(), Ordering::Relaxed);
+        for (sender, delivery) in self.0 {
             // Sending fails if the client has disconnected. That needs no handling here, because
             // dropping the receiver removes the watcher.
-            drop(sender.send(notice));
+            drop(sender.send(delivery));
         }
     }
 }

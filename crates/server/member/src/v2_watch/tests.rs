@@ -21,7 +21,7 @@ impl Scene {
         let leaving = Arc::clone(&left);
         let leave = Arc::new(move |id| leaving.lock().push(id));
         let closing = watch::Sender::new(false);
-        let watchers = V2Watchers::new(leave, closing.subscribe());
+        let watchers = V2Watchers::new(leave, closing.subscribe(), &MemoryBudget::of(0));
         let log = EventLog::new(HistoryLimits { events: 1000, bytes: 1 << 20 }, 0, 0..0);
         Self { store: Store::new(), log, overlay: Overlay::new(), watchers, left, closing }
     }
@@ -47,7 +47,7 @@ impl Scene {
 
 async fn index_of(events: &mut V2Events) -> u64 {
     match events.next().await {
-        V2Next::Event(notice) => notice.event().node.modified_index,
+        V2Next::Event(V2Delivery::InMemory(notice)) => notice.event().node.modified_index,
         other => panic!("{other:?} instead of an event"),
     }
 }
@@ -75,11 +75,33 @@ async fn an_event_is_serialized_once_for_all_watchers() {
     scene.set("/1/k");
     let mut bodies = Vec::new();
     for watch in &mut watches {
-        let V2Next::Event(notice) = watch.events.next().await else { panic!("no event") };
+        let V2Next::Event(V2Delivery::InMemory(notice)) = watch.events.next().await else {
+            panic!("no event")
+        };
         bodies.push(notice.body());
     }
     assert_eq!(bodies[0].as_ptr(), bodies[1].as_ptr());
     assert!(bodies[0].starts_with(b"{\"action\":\"set\",\"node\":{\"key\":\"/k\","));
+}
+
+#[tokio::test]
+async fn unread_events_stay_in_memory_only_up_to_the_limit_and_small_ones_always() {
+    let mut scene = Scene::new();
+    let half = "v".repeat(scene.watchers.backlog_bytes_max / 2);
+    let mut stalled = scene.watch("/1/large", true, 0).events;
+    let mut prompt = scene.watch("/1/small", true, 0).events;
+    for _ in 0..2 {
+        let Applied { events, removed, .. } =
+            scene.store.set("/1/large", false, &half, Lifetime::default());
+        scene.watchers.notify(events.into_iter().zip(&removed));
+    }
+
+    scene.watchers.backlog_bytes_max = 0;
+    scene.set("/1/small");
+    assert_eq!(index_of(&mut prompt).await, 3);
+    assert_eq!(index_of(&mut stalled).await, 1);
+    assert!(matches!(stalled.next().await, V2Next::Event(V2Delivery::OnDisk(_))));
+    assert_eq!(scene.watchers.backlog.bytes(), 0);
 }
 
 #[tokio::test]
@@ -165,12 +187,12 @@ async fn after_a_snapshot_watchers_get_the_skipped_events_or_are_closed() {
         let mut watch = scene.watch("/1/k", false, 0);
         let mut stream = scene.watch("/1/k", true, 0);
         let mut later = scene.watch("/1/k", false, 5000);
-        let earlier = scene.store.clone();
+        let earlier = (Shape::of(&scene.store), scene.store.index());
         for _ in 0..changes {
             let _ = scene.set_quietly("/1/k");
         }
-        let (states, view) = ((&earlier, &scene.store), MemoryEngine::new().view());
-        scene.watchers.jumped(states, &scene.overlay, view).unwrap();
+        let view = MemoryEngine::new().view();
+        scene.watchers.jumped(earlier, &scene.store, &scene.overlay, view).unwrap();
         if is_told {
             assert_eq!(index_of(&mut watch.events).await, 1);
             for index in 1..=changes {
@@ -200,7 +222,7 @@ async fn an_event_found_in_the_history_completes_the_watcher() {
     assert_eq!((search.from, search.until, scene.watchers.len()), (2, 5, 1));
     scene.set("/1/k");
     let event = Arc::clone(scene.store.history().events().nth(1).unwrap());
-    let mut watch = registered.watch.responded(Arc::new(V2Notice::new(event)));
+    let mut watch = registered.watch.responded(scene.watchers.offer(event).for_watcher(0));
     assert_eq!(index_of(&mut watch.events).await, 2);
     assert!(matches!(watch.events.next().await, V2Next::End));
 }

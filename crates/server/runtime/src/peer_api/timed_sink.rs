@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use member::shared::stats::Stats;
 use peers::sink::DiskSink;
-use peers::{SnapshotSink, SnapshotWriter};
+use peers::{SnapshotSink, SnapshotWriter, Spool};
 use proto::raftpb::Message;
 
 /// Wraps the sink that stores a received database, and measures its operations.
@@ -22,6 +22,10 @@ pub(crate) struct TimedSink {
 }
 
 impl SnapshotSink for TimedSink {
+    fn spool(&self) -> Spool {
+        self.sink.spool()
+    }
+
     fn begin(&self, message: &Message) -> io::Result<Box<dyn SnapshotWriter>> {
         let began = Instant::now();
         let writer = self.sink.begin(message)?;
@@ -68,7 +72,8 @@ mod tests {
         let dir = Path::new("/snap");
         disk.create_dir_all(dir).unwrap();
         let stats = Arc::new(Stats::default());
-        let sink = TimedSink { sink: DiskSink::new(disk, dir), stats: Arc::clone(&stats) };
+        let sink =
+            TimedSink { sink: DiskSink::new(disk, dir, usize::MAX), stats: Arc::clone(&stats) };
         let begin = || {
             let mut writer = sink.begin(&Message::default()).unwrap();
             writer.write(b"chunk").unwrap();

@@ -53,7 +53,7 @@ fn rewriting_a_go_snap_file_gives_identical_bytes() {
         assert_eq!((snapshot.metadata.term, snapshot.metadata.index), (2, 9));
         assert_eq!(snapshot.metadata.conf_state.voters.len(), 1);
         assert!(snapshot.data.starts_with(b"{\"Root\":{\"Path\":\"/\""));
-        assert_eq!(encode_file(&snapshot), bytes);
+        assert_eq!(encode_file(&snapshot).concat(), bytes);
     }
 }
 
@@ -72,7 +72,7 @@ fn the_newest_snapshot_recorded_in_the_wal_is_loaded() {
 
 #[test]
 fn corrupt_snap_files_are_skipped_and_renamed_to_broken() {
-    let good = encode_file(&snapshot(1, 1));
+    let good = encode_file(&snapshot(1, 1)).concat();
     let mut flipped = good.clone();
     *flipped.last_mut().unwrap() ^= 1;
     let cases: [(&str, &[u8]); 5] = [
@@ -147,7 +147,7 @@ proptest! {
     #[test]
     fn corrupt_files_never_panic(at in any::<prop::sample::Index>(), value in any::<u8>()) {
         let (sim, store) = fresh(1);
-        let mut bytes = encode_file(&snapshot(1, 1));
+        let mut bytes = encode_file(&snapshot(1, 1)).concat();
         let at = at.index(bytes.len());
         let same = bytes[at] == value;
         bytes[at] = value;

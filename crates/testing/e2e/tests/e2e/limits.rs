@@ -22,3 +22,7 @@ mod overload;
 mod stalled_connections;
 #[cfg(feature = "slow")]
 mod unread_streams;
+#[cfg(feature = "real")]
+mod v2_tree;
+#[cfg(feature = "real")]
+mod v2_watchers;

@@ -19,7 +19,7 @@ mod history;
 mod large_directory;
 mod migration_to_v3;
 #[cfg(feature = "slow")]
-mod poll;
+pub(crate) mod poll;
 mod proxy_and_discovery;
 #[cfg(feature = "slow")]
 mod proxy_failover;

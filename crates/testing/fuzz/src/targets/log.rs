@@ -72,7 +72,7 @@ pub(super) fn read_records(input: &[u8]) -> Option<()> {
 }
 
 pub(super) fn snap_files() -> Vec<Vec<u8>> {
-    vec![encode_file(&snapshot())]
+    vec![encode_file(&snapshot()).concat()]
 }
 
 /// Loads the file as it is, and with a corrected checksum if that fails.
@@ -84,6 +84,6 @@ pub(super) fn read_snap_file(input: &[u8]) -> Option<()> {
         let (_, data) = parts(input).last()?;
         load(&[uint(1, crc32c::crc32c(data).into()), part(2, data)].concat())
     })?;
-    assert_eq!(load(&encode_file(&snapshot)), Some(snapshot));
+    assert_eq!(load(&encode_file(&snapshot).concat()), Some(snapshot));
     Some(())
 }

@@ -36,7 +36,7 @@ fn freed_bytes(shared: &Shared, at: i64) -> u64 {
     let (published, mut bytes) = (shared.state.blocking_read(), 0);
     let scanned =
         shared.state.view().scan_sized(Bucket::Key, &[], &mut |key, value, page_share| {
-            if let (Some((row, _)), Ok(pair)) = (RevKey::parse(key), KvView::parse(value))
+            if let (Some(row), Ok(pair)) = (RevKey::parse(key), KvView::parse(value))
                 && !published.machine.store().compaction_keeps(pair.key, row, Revision(at))
             {
                 bytes += page_share;

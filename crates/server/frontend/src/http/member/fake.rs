@@ -50,7 +50,8 @@ impl Default for FakeMember {
             is_learner: false,
         };
         let closing = watch::Sender::new(false);
-        let watchers = V2Watchers::new(std::sync::Arc::new(|_| {}), closing.subscribe());
+        let watchers =
+            V2Watchers::new(std::sync::Arc::new(|_| {}), closing.subscribe(), &Default::default());
         Self {
             closing,
             watchers: Mutex::new(watchers),
@@ -224,6 +225,10 @@ impl Member for FakeMember {
                 Ok(registered.map(|registered| registered.watch))
             }
         }
+    }
+
+    fn v2_event_bodies(&self) -> super::EventBodies {
+        Box::new(|delivery| unreachable!("no test has a large event: {delivery:?}"))
     }
 
     async fn linearize(&self) -> Result<(), EtcdError> {

@@ -11,6 +11,7 @@ use backend::View;
 use consensus::Input;
 use proto::raftpb::Snapshot;
 use types::LogIndex;
+use v2store::Shape;
 
 use super::{Apply, Waiting};
 use crate::boot;
@@ -48,16 +49,16 @@ impl Apply {
         view: Arc<dyn View>,
         host: &dyn Host,
     ) -> Result<(), FatalError> {
-        let base =
-            SnapshotBase::of(&snapshot).map_err(FatalError::during("v2 tree of snapshot"))?;
-        let index = base.index;
-
         // The old and the new keys may not fit into memory together. So the old keys go first, and
         // readers wait for the new ones, as in Go's etcd. An error from here on stops the member.
         let state = Arc::clone(&self.shared.state);
         let mut published = state.write();
+        let earlier_v2 = (Shape::of(published.machine.v2()), published.machine.v2().index());
         published.machine.discard_keys();
 
+        let base =
+            SnapshotBase::of(&snapshot).map_err(FatalError::during("v2 tree of snapshot"))?;
+        let index = base.index;
         let source = ViewSource { view: view.as_ref(), threads: self.shared.options.start_threads };
         let (machine, mut restored) = Machine::restore(&source, self.settings.clone(), base)?;
         host.observe(Observed::Installed(&machine, &restored.notes));
@@ -76,7 +77,8 @@ impl Apply {
         let origin = boot::read_origin(view.as_ref(), self.settings.cluster_id);
         self.shared.state.set_origin(origin.map_err(FatalError::during("read database"))?);
 
-        self.replace_state(published, Published::new(machine, restored.ops, receipt), view)?;
+        let new = Published::new(machine, restored.ops, receipt);
+        self.replace_state(published, new, earlier_v2, view)?;
         host.send(Message::Publish);
 
         // The received snapshot supersedes this member's own raft snapshots. The entries until the
@@ -118,6 +120,7 @@ impl Apply {
         &mut self,
         mut published: WriteGuard<'_>,
         new: Published,
+        earlier_v2: (Shape, u64),
         view: Arc<dyn View>,
     ) -> Result<(), apply::FatalError> {
         let shared = &self.shared;
@@ -134,13 +137,13 @@ impl Apply {
         if let Some(changed_keys) = shared.changed_keys.get() {
             changed_keys.everything_changed();
         }
-        let old = std::mem::replace(&mut *published, new);
+        *published = new;
         drop(published);
 
         // This member never applied the entries that the snapshot replaces, so its watchers got no
         // events for them. The v2 and v3 watchers are told that the state has jumped ahead.
         let new = state.read();
-        self.v2_watchers.jumped((old.machine.v2(), new.machine.v2()), &new.overlay, view)?;
+        self.v2_watchers.jumped(earlier_v2, new.machine.v2(), &new.overlay, view)?;
         shared.watch.skip_to(new.machine.store().current_revision());
         Ok(())
     }

@@ -37,7 +37,8 @@ fn one_history_scan_finds_the_first_match_for_each_watch() {
         searches.add(search(key, from, 100), number);
     }
     let mut found = Vec::new();
-    let end = rows(100, 1..101).search(&mut searches, |number, notice| {
+    let end = rows(100, 1..101).search(&mut searches, |number, delivery| {
+        let V2Delivery::InMemory(notice) = delivery else { panic!("a small event is on disk") };
         found.push((number, notice.event().index));
     });
     assert_eq!(end.unwrap(), 101);

@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use e2e::v3::typed::{self, with_prefix};
 use e2e::{Client, Cluster, Etcd, Operator, Program, eventually, http, v2};
-use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchResponse};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{
+    DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchResponse,
+};
 use types::EtcdError;
 
 use super::memory::{peak_kib, with_memory};
 use crate::observability::doctor::expect;
 
-const MEMORY_KIB: u64 = 128 * 1024;
+pub(super) const MEMORY_KIB: u64 = 128 * 1024;
 const KEYS: usize = 190_000;
 const KEY_BYTES: usize = 200;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,7 +44,7 @@ fn hash(member: &Etcd) -> serde_json::Value {
 }
 
 #[track_caller]
-fn assert_within_memory(member: &Etcd) {
+pub(super) fn assert_within_memory(member: &Etcd) {
     // The rest is for the binary, and for the kernel's buffers.
     assert!(peak_kib(member) < MEMORY_KIB * 7 / 8, "{} KiB", peak_kib(member));
 }
@@ -73,6 +76,26 @@ fn all_keys_are_deleted_restarted_and_compacted_within_the_memory() {
 }
 
 #[test]
+fn a_transaction_replaces_all_keys_within_the_memory() {
+    with_memory(MEMORY_KIB, || {
+        let cluster = Cluster::start("replace-many", Program::Ours, 1);
+        let client = fill(cluster.member(0), KEYS);
+
+        // etcd refuses a put into a deleted range, unless that range has no end.
+        let delete = DeleteRangeRequest { key: "k".into(), range_end: "\0".into(), prev_kv: false };
+        let key = format!("k{:0KEY_BYTES$}", KEYS / 2);
+        let put = PutRequest { key: key.clone().into(), value: "new".into(), ..Default::default() };
+        let operations = [Request::RequestDeleteRange(delete), Request::RequestPut(put)];
+        let success = operations.map(|request| RequestOp { request: Some(request) }).into();
+        client.txn(&TxnRequest { success, ..TxnRequest::default() }).expect("a transaction");
+
+        hash(cluster.member(0));
+        assert_eq!((client.count("k").expect("a count"), client.get(&key)), (1, "new".to_owned()));
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
 fn a_watcher_gets_a_large_delete_that_fits_into_the_free_memory() {
     const FEWER_KEYS: usize = 40_000;
     with_memory(MEMORY_KIB, || {
@@ -97,6 +120,50 @@ fn keys_with_many_revisions_are_loaded_within_the_memory() {
         cluster.member_mut(0).terminate();
         cluster.member_mut(0).restart();
         assert_eq!(hash(cluster.member(0)), before);
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
+fn few_keys_with_very_many_revisions_are_loaded_within_the_memory() {
+    with_memory(MEMORY_KIB, || {
+        let flags = [("unsafe-no-fsync", "true")];
+        let mut cluster = Cluster::with_options("hot-keys", &[Program::Ours], &flags);
+        let client = cluster.connect(0).with_timeout(TIMEOUT);
+        let put = |number| PutRequest { key: format!("k{number}").into(), ..Default::default() };
+        for _ in 0..16_000 {
+            client.put_all((0..128).map(put).collect()).expect("puts");
+        }
+
+        cluster.member_mut(0).terminate();
+        cluster.member_mut(0).restart();
+        assert_within_memory(cluster.member(0));
+    });
+}
+
+#[test]
+fn deleting_long_keys_and_compacting_at_that_revision_makes_room() {
+    with_memory(MEMORY_KIB, || {
+        let mut cluster = Cluster::start("long-keys", Program::Ours, 1);
+        let client = cluster.connect(0).with_timeout(TIMEOUT);
+        let key = |number: usize| format!("k{:04000}", number * 7919 % 1_000_003);
+        let put = |number| PutRequest { key: key(number).into(), ..PutRequest::default() };
+        let refusal = (0..KEYS)
+            .step_by(125)
+            .find_map(|first| client.put_all((first..first + 125).map(put).collect()).err());
+        assert_eq!(refusal.expect("a refusal").message, EtcdError::KeyMemoryFull.text());
+
+        // No key is left to write, so no later revision can be compacted.
+        let deleted_at = delete_all(&client);
+        client.compact(deleted_at).expect("a compaction");
+        eventually("room for a key", TIMEOUT, || client.try_put("new", "v").ok());
+        assert_within_memory(cluster.member(0));
+
+        cluster.member_mut(0).kill_and_restart();
+        let client = cluster.connect(0).with_timeout(TIMEOUT);
+        eventually("room after a restart", TIMEOUT, || client.try_put("newer", "v").ok());
+        let mut stream = client.watch(key(1), "", deleted_at);
+        assert_eq!(stream.next_within::<WatchResponse>(TIMEOUT).events.len(), 1);
         assert_within_memory(cluster.member(0));
     });
 }
@@ -197,31 +264,5 @@ fn the_changes_of_a_large_v2_value_are_listed_within_the_memory() {
 
         assert_eq!(site.changes("unset ETCDCTL_API; etcdctl history --v2 /k", &["key"]).len(), 70);
         assert_within_memory(site.cluster.member(0));
-    });
-}
-
-#[test]
-fn a_v2_queue_is_refused_before_it_fills_the_memory() {
-    with_memory(MEMORY_KIB, || {
-        let mut cluster =
-            Cluster::with_options("v2-full", &[Program::Ours], &[("snapshot-count", "100")]);
-        let server = cluster.member(0).client();
-        let send = |method, path: &str, form: &str| {
-            http::form(server, method, &format!("/v2/keys/{path}"), form).expect("a response")
-        };
-        send("PUT", "alive", "value=v&ttl=600");
-
-        let job = format!("value={}", "v".repeat(50_000));
-        let refusal = (0..1000).map(|_| send("POST", "queue", &job)).find(|it| it.status != 201);
-        assert!(refusal.expect("a refusal").body.contains(EtcdError::KeyMemoryFull.text()));
-        assert_within_memory(cluster.member(0));
-
-        cluster.member_mut(0).kill_and_restart();
-        assert_eq!(send("PUT", "alive", "refresh=true&ttl=600").status, 200);
-        assert_eq!(send("PUT", "alive", "value=w").status, 200);
-        assert_eq!(send("PUT", "new", "value=w").status, 500);
-        assert_eq!(send("DELETE", "queue?recursive=true", "").status, 200);
-        assert_eq!(send("POST", "queue", &job).status, 201);
-        assert_within_memory(cluster.member(0));
     });
 }

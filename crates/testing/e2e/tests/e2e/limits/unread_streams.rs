@@ -48,12 +48,13 @@ const AT_ONCE: usize = 10_000;
 const RENEWAL_GROWTH_BYTES: u64 = 32 << 20;
 
 /// Number of v2 watch streams that are not read, and number of writes. The server must close these
-/// streams before the last write, because it keeps at most 32 MiB for each, in addition to the
-/// socket buffers.
+/// streams before the last write, because it queues at most 1,000 events for each, in addition to
+/// the socket buffers.
 const V2_STREAMS: usize = 5;
-const V2_WRITES: usize = 300;
+const V2_WRITES: usize = 2000;
+const V2_VALUE_BYTES: usize = 15_000;
 /// Maximum memory growth of the server because of the v2 watch streams. It consists of the history,
-/// which has 300 events with old and new values, and the queues of the streams.
+/// which has 1,000 events with old and new values, and the queues of the streams.
 const V2_GROWTH_BYTES: u64 = 256 << 20;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -184,7 +185,7 @@ fn unread_v2_streams_are_closed() {
     };
     eventually("the watchers", TIMEOUT, || (watchers() == V2_STREAMS).then_some(()));
     let before = etcd.resident_bytes();
-    let body = format!("value={}", "v".repeat(VALUE_BYTES));
+    let body = format!("value={}", "v".repeat(V2_VALUE_BYTES));
     for number in 0..V2_WRITES {
         let path = format!("/v2/keys/busy/{}", number % KEYS);
         let reply = http::form(server, "PUT", &path, &body).expect("a reply");
@@ -205,7 +206,7 @@ fn unread_v2_streams_are_closed() {
             .filter_map(|index| index.parse().ok())
             .collect();
         let count = received.len();
-        assert!((100..V2_WRITES).contains(&count), "{count} events before the cut");
+        assert!((1000..V2_WRITES).contains(&count), "{count} events before the cut");
         assert!(received.is_sorted_by(|a, b| a + 1 == *b), "{received:?}");
         assert!(!text.ends_with("\r\n0\r\n\r\n"), "ended as if it were complete");
     }
