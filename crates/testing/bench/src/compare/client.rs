@@ -16,9 +16,9 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, LeaseGrantRequest,
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, MoveLeaderRequest,
-    PutRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest, StatusResponse,
-    TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
+    MoveLeaderRequest, PutRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest,
+    StatusResponse, TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use rpc::etcdserverpb::kv_client::KvClient;
 use rpc::etcdserverpb::lease_client::LeaseClient;
@@ -107,8 +107,23 @@ impl Client {
 
     /// Puts several keys in one transaction.
     pub(super) async fn put_all(&self, keys: Vec<String>, value: &Bytes) -> Result<(), Status> {
+        self.put_all_with(keys, value, 0).await
+    }
+
+    /// Puts several keys with a lease in one transaction.
+    pub(super) async fn put_all_with(
+        &self,
+        keys: Vec<String>,
+        value: &Bytes,
+        lease: i64,
+    ) -> Result<(), Status> {
         let put = |key: String| {
-            let put = PutRequest { key: key.into(), value: value.clone(), ..PutRequest::default() };
+            let put = PutRequest {
+                key: key.into(),
+                value: value.clone(),
+                lease,
+                ..PutRequest::default()
+            };
             RequestOp { request: Some(Request::RequestPut(put)) }
         };
         let success = keys.into_iter().map(put).collect();
@@ -160,9 +175,23 @@ impl Client {
 
     /// Returns the number of keys that [`Client::put_leased`] has put and that still exist.
     pub(super) async fn count_leased(&self) -> Result<i64, Status> {
-        let (key, range_end) = ("leased/".into(), "leased0".into());
+        self.count("leased/".into(), "leased0".into()).await
+    }
+
+    /// Returns the number of keys under `fill/`.
+    pub(super) async fn count_filled(&self) -> Result<i64, Status> {
+        self.count("fill/".into(), "fill0".into()).await
+    }
+
+    async fn count(&self, key: Bytes, range_end: Bytes) -> Result<i64, Status> {
         let request = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
         Ok(within(TIMEOUT, self.kv().range(request)).await?.into_inner().count)
+    }
+
+    /// Revokes a lease, which deletes its keys.
+    pub(super) async fn revoke(&self, id: i64) -> Result<(), Status> {
+        let mut client = LeaseClient::new(self.channel.clone());
+        within(TIMEOUT, client.lease_revoke(LeaseRevokeRequest { id })).await.map(drop)
     }
 
     /// Deletes the keys under `fill/` with one request.

@@ -6,7 +6,9 @@
 
 mod drive;
 mod examples;
+mod full_store;
 mod generate;
+mod generate_full;
 mod generate_large;
 mod rule;
 mod stream;
@@ -33,7 +35,9 @@ refused. Needs unshare, or root for --enforce-limit.
 
 A WORKLOAD is a seed (7), a range of seeds (1-200), the name of an example, or a group of examples:
 quick, slow or large. The group large and the seeds above 1000 have large stores, most of them
-larger than the limit, with large deletes, lists inside writes, and watchers that reconnect.
+larger than the limit, with large deletes, lists inside writes, and watchers that reconnect. The
+seeds above 2000 first add keys until the member refuses them. At their end, the member must survive
+a restart, the delete of these keys and another restart, and then accept a key.
 
   --etch PATH    our server
   --go PATH      Go's etcd 3.7, which runs only if the verdict depends on it
@@ -50,6 +54,8 @@ larger than the limit, with large deletes, lists inside writes, and watchers tha
 const JOBS_MAX: u64 = 64;
 /// Seeds from this one on have large stores, which take several times as long.
 const FIRST_LARGE_SEED: u16 = 1001;
+/// Seeds from this one on have stores whose keys fill the memory.
+const FIRST_FULL_SEED: u16 = 2001;
 /// Go keeps its last 5,000 log entries in memory, and those that store the keys have 500 kB each.
 /// With these flags it keeps few, so that the size of a store alone does not count as an overload.
 const GO_SHORT_LOG: [(&str, u64); 2] = [("snapshot-count", 10), ("snapshot-catchup-entries", 10)];
@@ -142,7 +148,11 @@ fn select(wanted: &str) -> Vec<(String, Workload)> {
 }
 
 fn generate(seed: u16) -> Workload {
-    if seed < FIRST_LARGE_SEED { generate::workload(seed) } else { generate_large::workload(seed) }
+    match seed {
+        ..FIRST_LARGE_SEED => generate::workload(seed),
+        FIRST_LARGE_SEED..FIRST_FULL_SEED => generate_large::workload(seed),
+        FIRST_FULL_SEED.. => generate_full::workload(seed),
+    }
 }
 
 /// Returns the report of a workload, as an error if it has failed.
@@ -196,9 +206,18 @@ fn serve(
     workload: &Workload,
     stop_mib: u64,
 ) -> Result<(Outcome, Vec<u8>)> {
-    let cluster = Cluster::start(binary, settings)?;
+    let mut cluster = Cluster::start(binary, settings)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let outcome =
-        tokio::task::LocalSet::new().block_on(&runtime, drive::run(workload, &cluster, stop_mib));
+    let tasks = tokio::task::LocalSet::new();
+    let mut outcome = tasks.block_on(&runtime, drive::run(workload, &cluster, stop_mib));
+
+    if let Some(filler) = workload.filler
+        && outcome.aborted.is_none()
+    {
+        match tasks.block_on(&runtime, full_store::recover(&mut cluster, filler)) {
+            Ok(peak_mib) => outcome.peak_mib = outcome.peak_mib.max(peak_mib),
+            Err(error) => outcome.aborted = Some(format!("{error:#}")),
+        }
+    }
     Ok((outcome, std::fs::read(cluster.path("m0.log"))?))
 }

@@ -18,6 +18,7 @@ use proto::etcdserverpb::{LeaseKeepAliveResponse, WatchResponse};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use super::full_store;
 use super::rule::{Outcome, Severity, Tally};
 use super::stream::{self, Connection, Response, STAMP_BYTES, stamp, stored_key, strings};
 use super::workload::{Action, Api, Group, Task, Workload};
@@ -95,7 +96,7 @@ pub(super) async fn run(workload: &Workload, cluster: &Cluster, stop_mib: u64) -
 }
 
 /// Returns the member's memory without mapped files. Fails if the member has ended or was killed.
-fn memory_mib(cluster: &Cluster) -> Result<u64> {
+pub(super) fn memory_mib(cluster: &Cluster) -> Result<u64> {
     let status = |name| probe::total(&cluster.pids(), "status", name);
 
     // Under an enforced limit, the kernel evicts mapped files, so the peak includes an unknown
@@ -113,6 +114,11 @@ impl Run<'_> {
         let client = Client::new(&format!("http://{server}"))?;
         let fill = try_join_all((0..FILL_REQUESTS).map(|part| self.fill(&client, server, part)));
         timeout(self.workload.timeout, fill).await?.context("store the keys")?;
+        if let Some(filler) = self.workload.filler {
+            let fill = full_store::fill(self.workload, filler, server);
+            timeout(self.workload.timeout, fill).await?.context("fill the memory")?;
+        }
+
         self.first_revision.set(client.linearize().await?.cast_unsigned() + 1);
         let (mut streams, mut relays, mut tallies) = (Vec::new(), Vec::new(), &self.tallies[..]);
         for group in &self.workload.groups {

@@ -114,6 +114,7 @@ pub(super) fn describe(workload: &Workload, outcomes: &[(&str, Outcome)]) -> Str
     let mut lines = format!(
         "\n    {memory_mib} MiB, {cores} cores, {keys} keys of {value_bytes} B, compacts: {compacts}"
     );
+    lines.extend(workload.filler.map(|filler| format!(", filled with {filler:?}")));
     let mut index = 0;
     for Group { clients, api, round_trip_ms, bytes_per_second, pause_ms, tasks } in &workload.groups
     {

@@ -9,6 +9,8 @@ pub(super) struct Workload {
     /// The number of keys that are stored beforehand, for lists and snapshots.
     pub(super) keys: u64,
     pub(super) value_bytes: u64,
+    /// The keys that are added afterwards, until the member refuses them.
+    pub(super) filler: Option<Filler>,
     /// Whether the store is compacted after 3 s, at the revision that it had after 1 s.
     pub(super) compacts: bool,
     /// Whether etch must serve the workload even if Go needs more than the memory limit.
@@ -16,6 +18,13 @@ pub(super) struct Workload {
     /// The time limit for the clients, including their setup.
     pub(super) timeout: Duration,
     pub(super) groups: Vec<Group>,
+}
+
+/// The kind of keys that fill a member's memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Filler {
+    V3 { key_bytes: u64, value_bytes: u64, revisions: u64, has_lease: bool },
+    V2 { value_bytes: u64 },
 }
 
 /// Identical clients. The streams of a gRPC client share one connection; others have one each.
@@ -100,6 +109,7 @@ impl Workload {
             cores: 2,
             keys,
             value_bytes,
+            filler: None,
             compacts: false,
             must_be_served: true,
             timeout,
@@ -112,7 +122,8 @@ impl Workload {
     }
 
     pub(super) fn has_v2(&self) -> bool {
-        self.groups.iter().any(|group| group.api == Api::V2)
+        matches!(self.filler, Some(Filler::V2 { .. }))
+            || self.groups.iter().any(|group| group.api == Api::V2)
     }
 
     pub(super) fn writer(&self, watched: u64) -> &Task {
