@@ -1,6 +1,6 @@
 //! A kube-apiserver: its start, requests to it, and its log.
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 
 use e2e::{Authority, Cluster, Process, TempDir, eventually};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::TIMEOUT;
 
 const TOKEN: &str = "test-token";
-const OBJECTS: &str = "/api/v1/namespaces/kube-public/configmaps";
+pub(crate) const OBJECTS: &str = "/api/v1/namespaces/kube-public/configmaps";
 /// The source files of Kubernetes that log failed calls and watches of the storage.
 const STORAGE_FILES: [&str; 6] =
     ["cacher.go", "compact.go", "reflector.go", "status.go", "store.go", "watcher.go"];
@@ -20,19 +20,22 @@ pub(crate) struct ApiServer {
 }
 
 impl ApiServer {
-    /// Starts `program` on the members of `cluster`, and waits until it is ready.
+    /// Starts a release of Kubernetes on the members of `cluster`, and waits until it is ready.
     pub(crate) fn start(
-        program: &Path,
+        release: &str,
         cluster: &Cluster,
         authority: &Authority,
         files: &TempDir,
+        flags: &[&str],
     ) -> Self {
         let host = cluster.addresses().claim();
         let (client, accounts) = (authority.client("apiserver"), authority.client("accounts"));
         let tokens = files.join("tokens.csv");
         std::fs::write(&tokens, format!("{TOKEN},admin,1,system:masters\n")).expect("write");
         let servers = cluster.endpoints().join(",").replace("http://", "https://");
-        let mut command = Command::new(program);
+        let releases = PathBuf::from(std::env::var_os("KUBERNETES_DIR").expect("see .ci/full"));
+        let mut command = Command::new(releases.join(release).join("bin/kube-apiserver"));
+        command.args(flags);
         for (flag, path) in [
             ("etcd-cafile", &authority.ca),
             ("etcd-certfile", &client.cert),
@@ -57,7 +60,7 @@ impl ApiServer {
         let mut server = Self { process, url: format!("https://{host}:6443") };
         eventually("kube-apiserver to be ready", TIMEOUT, || {
             assert_eq!(server.process.exit(), None);
-            (server.request("/readyz", None) == "ok").then_some(())
+            (server.request("GET", "/readyz", None) == "ok").then_some(())
         });
         server
     }
@@ -66,14 +69,15 @@ impl ApiServer {
     pub(crate) fn create(&self, number: usize) {
         let object = json!({"metadata": {"name": format!("object-{number}")}});
         eventually("the object to exist", TIMEOUT, || {
-            let reply: Value = serde_json::from_str(&self.request(OBJECTS, Some(&object))).ok()?;
+            let reply: Value =
+                serde_json::from_str(&self.request("POST", OBJECTS, Some(&object))).ok()?;
             (reply["kind"] == "ConfigMap" || reply["reason"] == "AlreadyExists").then_some(())
         });
     }
 
     /// The number of objects in the cache, which a watch of the storage keeps current.
     pub(crate) fn cached(&self) -> Option<usize> {
-        let list = self.request(&format!("{OBJECTS}?resourceVersion=0"), None);
+        let list = self.request("GET", &format!("{OBJECTS}?resourceVersion=0"), None);
         Some(serde_json::from_str::<Value>(&list).ok()?["items"].as_array()?.len())
     }
 
@@ -87,13 +91,15 @@ impl ApiServer {
         self.process.log().lines().filter(is_of_storage).map(str::to_owned).collect()
     }
 
-    /// Returns the body of the reply to a GET, or to a POST of `body`; empty if there is none.
-    fn request(&self, path: &str, body: Option<&Value>) -> String {
+    /// Returns the body of the reply; empty if there is none.
+    pub(crate) fn request(&self, method: &str, path: &str, body: Option<&Value>) -> String {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--insecure", "--noproxy", "*", "--max-time", "60"]);
-        curl.args(["--header", &format!("Authorization: Bearer {TOKEN}")]);
+        curl.args(["--request", method, "--header", &format!("Authorization: Bearer {TOKEN}")]);
         if let Some(body) = body {
-            curl.args(["--header", "Content-Type: application/json", "--data", &body.to_string()]);
+            let kind = if method == "PATCH" { "merge-patch+json" } else { "json" };
+            curl.args(["--header", &format!("Content-Type: application/{kind}")]);
+            curl.args(["--data", &body.to_string()]);
         }
         let output = curl.arg(format!("{}{path}", self.url)).output().expect("run curl");
         String::from_utf8_lossy(&output.stdout).into_owned()

@@ -6,8 +6,8 @@
 //! Source:     internals/clients.md.
 
 mod api_server;
+mod full_store;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use api_server::ApiServer;
@@ -45,9 +45,7 @@ fn errors_on(server: Program, release: &str) -> Vec<String> {
     cluster.spawn_all();
     (0..3).for_each(|number| wait_healthy(&cluster, number));
 
-    let releases = PathBuf::from(std::env::var_os("KUBERNETES_DIR").expect("see .ci/full"));
-    let program = releases.join(release).join("bin/kube-apiserver");
-    let api = ApiServer::start(&program, &cluster, &authority, &files);
+    let api = ApiServer::start(release, &cluster, &authority, &files, &[]);
     if server == Program::Ours {
         for member in cluster.members() {
             let log = member.log();
