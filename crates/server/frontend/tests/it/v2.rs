@@ -101,15 +101,14 @@ async fn a_watcher_is_removed_when_its_client_disconnects() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_never_reads_loses_only_its_own_watch() {
-    const WRITES: usize = 420;
+    const WRITES: usize = 1600;
     let member = Setup::new().start().await;
     let mut slow = ask(&member, "/k?wait=true&stream=true").await;
     let mut quick = ask(&member, "/k?wait=true&stream=true").await;
     read_until(&mut slow, "\r\n\r\n").await;
     read_until(&mut quick, "\r\n\r\n").await;
-    let value = "x".repeat(56 * 1024);
-    // This is more data than fits into the connection, its write buffer and the queue of events
-    // that wait to be sent.
+    let value = "x".repeat(8 * 1024);
+    // These are more events than fit into the connection, its write buffer and the watcher's queue.
     for _ in 0..WRITES {
         put(&member, "k", &value).await;
         read_until(&mut quick, "}\n\r\n").await;
@@ -120,7 +119,7 @@ async fn a_client_that_never_reads_loses_only_its_own_watch() {
     read.expect("the body ends").unwrap();
     assert!(!rest.ends_with(b"\r\n0\r\n\r\n"), "it ended as if it were complete");
     let events = String::from_utf8_lossy(&rest).matches("\"action\"").count();
-    assert!((100..WRITES).contains(&events), "{events} events");
+    assert!((1000..WRITES).contains(&events), "{events} events");
     eventually(&member, 1).await;
 }
 
