@@ -113,9 +113,9 @@ impl Store {
     /// current revision, although only a compaction after the next write can delete the tombstone.
     #[must_use]
     pub fn freed_at(&self, key: &[u8], revision: RevKey) -> Option<Revision> {
-        // The index lacks the tombstones that the last compaction has kept, and the next one deletes
-        // them. It also lacks a row that was deleted after the caller read it, and the rows without
-        // a key that `--bump-revision` writes. For those rows the result is `None`.
+        // A tombstone at the compacted revision has a row, but no entry in the index. The next
+        // compaction frees that row. For any other row that the index lacks, the result is `None`:
+        // it was deleted after the caller read it, or `--bump-revision` wrote it without a key.
         let found = self.index.get(key).and_then(|it| Some((it, it.newest_at(revision.main)?)));
         let Some((entry, position)) = found else {
             let is_kept_tombstone = revision.main == self.compacted_revision && !key.is_empty();
@@ -162,7 +162,8 @@ impl Store {
     }
 }
 
-/// Decides whether a compaction at `at` keeps a row of a key for which the index knows no kept row.
+/// Whether a row is a tombstone at exactly `at`. A compaction at `at` keeps such a row, even after
+/// the index has dropped the key.
 fn is_tombstone_at(revision: RevKey, is_tombstone: bool, at: Revision) -> bool {
     is_tombstone && revision.main == at
 }

@@ -10,7 +10,7 @@ const SMALL_RESERVE_DIVISOR: usize = 4;
 /// dropped, which saves no memory.
 const LEFT_MIN_BYTES: usize = 1 << 20;
 
-/// A key counts once more for each of these bytes; see [`weight`].
+/// The [`weight`] of a key grows by one for each this many bytes of its length.
 const WEIGHT_BYTES: usize = 512;
 
 /// Returns how many keys a key counts as in a delete, which makes several copies of it.
@@ -43,8 +43,8 @@ pub struct Limits {
     /// The memory that a [restore](crate::Restorer) may use to sort rows, in addition to the index
     /// that it builds. With less memory, a restore is slower.
     pub sort_bytes: usize,
-    /// The most memory that a restore fills with messages. It cannot know yet how much the index
-    /// will need, and the allocator may keep the memory of values that have to go again.
+    /// The most bytes of key-value pairs that a start keeps in memory. A start cannot know how
+    /// large the index will become, and the allocator may not return values that are dropped later.
     pub restored_bytes: usize,
     /// A request that deletes more keys than this is normally carried out in steps of this many
     /// keys; see [`Store::delete_step`](crate::Store::delete_step). A long key counts as several.
@@ -80,7 +80,7 @@ impl Limits {
         self.memory_bytes - self.memory_bytes / SMALL_RESERVE_DIVISOR
     }
 
-    /// The memory that a restore may fill with messages.
+    /// Returns how many bytes of key-value pairs a start may keep in memory.
     pub(crate) fn restore_bytes(self) -> usize {
         self.bulk_bytes().min(self.restored_bytes)
     }

@@ -14,7 +14,8 @@ const FRAME_BYTES: usize = 256;
 /// event has no `ttl` for it, the `ttl` is computed from `now_unix_ns`.
 #[must_use]
 pub fn event_body(event: &Event, now_unix_ns: i64) -> String {
-    // A large buffer that grows for its escapes would leave several copies behind.
+    // Escapes would make the buffer grow several times, and each time leave a freed copy. For a
+    // large event, the size is therefore computed first.
     let text_bytes = event.text_bytes();
     let is_large = text_bytes > limits::RESPONSE_CHUNK_BYTES;
     let capacity = if is_large { event_bytes_max(event) } else { text_bytes + FRAME_BYTES };

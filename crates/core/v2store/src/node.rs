@@ -16,7 +16,7 @@ use crate::path;
 /// The memory of a node apart from its path and its value. About half is for the node and its entry
 /// in its directory. The rest is needed while the node is deleted, or parsed from a snapshot.
 const NODE_BYTES: usize = 330;
-/// The smallest map of children.
+/// The memory of the smallest map of children, which each directory with a child needs.
 const DIRECTORY_BYTES: usize = 288;
 /// An entry in the set of deadlines, apart from its copy of the path.
 const DEADLINE_BYTES: usize = 64;

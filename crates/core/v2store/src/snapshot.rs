@@ -23,7 +23,7 @@ use crate::{Action, Event, History, NodeView, Stats, Store, path, time};
 
 /// The format version that etcd has written since 2.0.
 const FORMAT_VERSION: u64 = 2;
-/// The size from which JSON is passed on, between two nodes.
+/// Once the buffered JSON has this size, it is written out before the next node.
 const CHUNK_BYTES: usize = 32 * 1024;
 /// Maximum nesting depth of the JSON. Each level of the tree nests two objects: the node, and the
 /// map of its children. The 16 extra levels leave room for the enclosing object and the history.

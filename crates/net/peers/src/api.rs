@@ -203,7 +203,7 @@ pub trait PeerApi: Send + Sync + 'static {
     }
 }
 
-/// Stores received databases. All methods are called on blocking threads.
+/// Stores received snapshots. Files are accessed only on blocking threads.
 pub trait SnapshotSink: Send + Sync {
     /// Returns a buffer for the `MsgSnap` that precedes a database. It contains the whole v2 tree.
     fn spool(&self) -> Spool;

@@ -55,7 +55,8 @@ pub fn encode(message: &Message, out: &mut Vec<u8>) {
     message.encode_into(out);
 }
 
-/// Like [`encode`], but returns consecutive parts, and does not copy the data of a snapshot.
+/// Returns the same bytes as [`encode`], split into several buffers. The data of a snapshot can be
+/// large, so it is one of these buffers and is not copied.
 pub(crate) fn encode_parts(message: &Message) -> Vec<Bytes> {
     let mut length = Vec::new();
     put_len(&mut length, message.encoded_len());

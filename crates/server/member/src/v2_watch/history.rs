@@ -114,8 +114,8 @@ impl EventRows {
             if !responded.is_empty() {
                 let event = event_rows::decode(index, row)?;
 
-                // Each search may find another event. A large one is read again once its client has
-                // the memory for it.
+                // Many searches could hold many different large events. So a large event is not
+                // kept, but read again once its client has reserved the memory.
                 let fits = false;
                 let mut offer = Offer::new(Arc::new(V2Notice::new(Arc::new(event))), fits);
                 responded.into_iter().for_each(|tag| respond(tag, offer.for_watcher(0)));

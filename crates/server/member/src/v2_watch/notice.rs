@@ -49,7 +49,8 @@ pub(super) struct Offer {
     notice: Arc<V2Notice>,
     /// Whether the event fits into the memory that all watchers share.
     fits: bool,
-    /// Made for the first watcher that needs it, because that scans the values.
+    /// The position in the database. Estimating its JSON size scans the values, so this is computed
+    /// only once a watcher has to read the event from there.
     row: Option<V2EventRow>,
 }
 
@@ -77,7 +78,7 @@ pub struct V2Notice {
     event: Arc<Event>,
     body: OnceLock<Bytes>,
     text_bytes: usize,
-    /// The total that counts this notice until it is dropped.
+    /// The backlog whose size includes this event. Dropping the notice subtracts the event again.
     backlog: Option<Backlog>,
 }
 
