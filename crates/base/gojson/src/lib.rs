@@ -33,8 +33,14 @@ pub fn replace_broken(bytes: &[u8]) -> String {
 /// short escapes for them.
 pub fn push_string(out: &mut String, text: &str) {
     out.push('"');
-    push_escaping(out, text, may_need_escape, push_escaped);
+    push_string_part(out, text);
     out.push('"');
+}
+
+/// Like [`push_string`], without the quotes, so that a long string can be written in parts.
+#[inline]
+pub fn push_string_part(out: &mut String, text: &str) {
+    push_escaping(out, text, may_need_escape, push_escaped);
 }
 
 /// Returns an upper bound for the size of `text` with the escapes of [`push_string`].
@@ -106,7 +112,10 @@ fn push_escaped(out: &mut String, c: char) {
 }
 
 fn push_escape(out: &mut String, code: u32) {
-    write!(out, "\\u{code:04x}").expect("writing to a String cannot fail");
+    // A value with XML has many escapes, and `write!` would take most of the time for it.
+    let digit = |shift: u32| char::from(b"0123456789abcdef"[(code >> shift) as usize % 16]);
+    out.push_str("\\u");
+    out.extend([12, 8, 4, 0].map(digit));
 }
 
 /// Writes a JSON object field by field, in the order of the calls.

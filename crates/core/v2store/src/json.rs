@@ -21,7 +21,7 @@ pub fn event_body(event: &Event, now_unix_ns: i64) -> String {
     let capacity = if is_large { event_bytes_max(event) } else { text_bytes + FRAME_BYTES };
 
     let mut out = String::with_capacity(capacity);
-    push_event(&mut out, event, Keys::Stripped, Some(now_unix_ns));
+    push_event(&mut out, event, Keys::Stripped, Some(now_unix_ns), &mut gojson::push_string);
     out.push('\n');
     out
 }
@@ -70,7 +70,8 @@ impl Iterator for Chunks {
             // The children come in the middle of a node's JSON, but might not fit into this chunk.
             // So write the node with an empty list, and note the position between the brackets.
             let mut object = Object::open(&mut self.out);
-            push_head(&mut object, &node, Keys::Stripped, Some(self.now_unix_ns));
+            let now = Some(self.now_unix_ns);
+            push_head(&mut object, &node, Keys::Stripped, now, &mut gojson::push_string);
             let children = node.nodes.take().filter(|nodes| !nodes.is_empty()).map(|children| {
                 let out = object.key("nodes");
                 out.push_str("[]");
@@ -147,13 +148,19 @@ pub(crate) enum Keys {
 }
 
 /// Appends an event as JSON. If `now` is `None`, the field `ttl` appears only if the event already
-/// has a value for it.
-pub(crate) fn push_event(out: &mut String, event: &Event, keys: Keys, now: Option<i64>) {
+/// has a value for it. `push_value` appends the value of a key as a JSON string.
+pub(crate) fn push_event(
+    out: &mut String,
+    event: &Event,
+    keys: Keys,
+    now: Option<i64>,
+    push_value: &mut impl FnMut(&mut String, &str),
+) {
     let mut object = Object::open(out);
     object.string("action", event.action.name());
-    push_node(object.key("node"), &event.node, keys, now);
+    push_node(object.key("node"), &event.node, keys, now, push_value);
     if let Some(prev_node) = &event.prev_node {
-        push_node(object.key("prevNode"), prev_node, keys, now);
+        push_node(object.key("prevNode"), prev_node, keys, now, push_value);
     }
     // Watchers must not see a write that only renewed a TTL (a *refresh*). Snapshots record the
     // flag so that this still holds after a restore. Replies do not have the field.
@@ -171,11 +178,19 @@ pub(crate) fn push_stats(out: &mut String, stats: &Stats) {
     object.finish();
 }
 
-fn push_node(out: &mut String, node: &NodeView, keys: Keys, now: Option<i64>) {
+fn push_node(
+    out: &mut String,
+    node: &NodeView,
+    keys: Keys,
+    now: Option<i64>,
+    push_value: &mut impl FnMut(&mut String, &str),
+) {
     let mut object = Object::open(out);
-    push_head(&mut object, node, keys, now);
+    push_head(&mut object, node, keys, now, push_value);
     if let Some(nodes) = node.nodes.as_ref().filter(|nodes| !nodes.is_empty()) {
-        gojson::push_list(object.key("nodes"), nodes, |out, node| push_node(out, node, keys, now));
+        gojson::push_list(object.key("nodes"), nodes, |out, node| {
+            push_node(out, node, keys, now, push_value)
+        });
     }
     push_indexes(&mut object, node);
     object.finish();
@@ -183,7 +198,13 @@ fn push_node(out: &mut String, node: &NodeView, keys: Keys, now: Option<i64>) {
 
 /// Writes the fields that precede the children.
 #[inline]
-fn push_head(object: &mut Object<'_>, node: &NodeView, keys: Keys, now: Option<i64>) {
+fn push_head(
+    object: &mut Object<'_>,
+    node: &NodeView,
+    keys: Keys,
+    now: Option<i64>,
+    push_value: &mut impl FnMut(&mut String, &str),
+) {
     let key = if keys == Keys::Stripped { strip(&node.key) } else { &node.key };
     // The key is empty for the directory `/1`, which clients see as the root.
     if !key.is_empty() {
@@ -191,7 +212,7 @@ fn push_head(object: &mut Object<'_>, node: &NodeView, keys: Keys, now: Option<i
     }
 
     if let Some(value) = &node.value {
-        object.string("value", value);
+        push_value(object.key("value"), value);
     }
     if node.dir {
         object.boolean("dir", true);

@@ -94,7 +94,7 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
 /// The path of a child.
 #[must_use]
 pub fn join(parent: &str, name: &str) -> String {
-    if parent == "/" { format!("/{name}") } else { format!("{parent}/{name}") }
+    if parent == "/" { ["/", name].concat() } else { [parent, "/", name].concat() }
 }
 
 /// Whether listings omit a node with this name.

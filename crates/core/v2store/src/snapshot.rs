@@ -23,7 +23,8 @@ use crate::{Action, Event, History, NodeView, Stats, Store, path, time};
 
 /// The format version that etcd has written since 2.0.
 const FORMAT_VERSION: u64 = 2;
-/// Once the buffered JSON has this size, it is written out before the next node.
+/// Once the buffered JSON has this size, it is written out. Long values are escaped in parts of
+/// this size.
 const CHUNK_BYTES: usize = 32 * 1024;
 /// Maximum nesting depth of the JSON. Each level of the tree nests two objects: the node, and the
 /// map of its children. The 16 extra levels leave room for the enclosing object and the history.
@@ -64,7 +65,7 @@ impl Store {
         push_node(object.key("Root"), &self.root, "/", write);
 
         let mut hub = Object::open(object.key("WatcherHub"));
-        push_history(hub.key("EventHistory"), &self.history);
+        push_history(hub.key("EventHistory"), &self.history, write);
         hub.finish();
 
         object.number("CurrentIndex", self.index);
@@ -121,19 +122,35 @@ impl Store {
     }
 }
 
-fn push_node(out: &mut String, node: &Node, here: &str, write: &mut dyn FnMut(&[u8])) {
-    if out.len() >= CHUNK_BYTES {
-        write(out.as_bytes());
-        out.clear();
-    }
+/// Appends a value as a JSON string, and passes `out` to `write` whenever it is full. Escapes can make
+/// one value several megabytes long, so that also happens within the value.
+fn push_value(out: &mut String, value: &str, write: &mut dyn FnMut(&[u8])) {
+    out.push('"');
+    let mut rest = value;
+    loop {
+        if out.len() >= CHUNK_BYTES {
+            write(out.as_bytes());
+            out.clear();
+        }
+        if rest.is_empty() {
+            break;
+        }
 
+        let (part, after) = rest.split_at(rest.floor_char_boundary(CHUNK_BYTES));
+        gojson::push_string_part(out, part);
+        rest = after;
+    }
+    out.push('"');
+}
+
+fn push_node(out: &mut String, node: &Node, here: &str, write: &mut dyn FnMut(&[u8])) {
     let mut object = Object::open(out);
     object.string("Path", here);
     object.number("CreatedIndex", node.created_index);
     object.number("ModifiedIndex", node.modified_index);
     let expiration = node.expiration.map(time::format);
     object.string("ExpireTime", expiration.as_deref().unwrap_or(time::GO_ZERO));
-    object.string("Value", node.value());
+    push_value(object.key("Value"), node.value(), write);
 
     // `Children` is what tells a file from a directory: an empty directory has `{}`.
     let out = object.key("Children");
@@ -150,7 +167,7 @@ fn push_node(out: &mut String, node: &Node, here: &str, write: &mut dyn FnMut(&[
     object.finish();
 }
 
-fn push_history(out: &mut String, history: &History) {
+fn push_history(out: &mut String, history: &History, write: &mut dyn FnMut(&[u8])) {
     let mut object = Object::open(out);
     let (front, back) = history.ring();
     let size = history.events().len();
@@ -162,8 +179,9 @@ fn push_history(out: &mut String, history: &History) {
     }
 
     let mut queue = Object::open(object.key("Queue"));
+    let mut in_parts = |out: &mut String, value: &str| push_value(out, value, write);
     gojson::push_list(queue.key("Events"), slots, |out, slot| match slot {
-        Some(event) => json::push_event(out, event, Keys::Full, None),
+        Some(event) => json::push_event(out, event, Keys::Full, None, &mut in_parts),
         None => out.push_str("null"),
     });
     for (name, value) in [("Size", size), ("Front", front), ("Back", back), ("Capacity", CAPACITY)]
