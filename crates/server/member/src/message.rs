@@ -145,6 +145,10 @@ pub enum ToApply {
     /// A database commit has taken over the applied rows that were waiting in memory (the
     /// *overlay*). If applying was paused because too many rows were waiting, it can continue.
     RoomMade,
+    /// The `Snapshots` step begins to write its copy of the v2 tree as JSON.
+    TreeHeld,
+    /// The `Snapshots` step has dropped its copy of the v2 tree.
+    TreeReleased,
     /// A snapshot has finished, with this index and this size of the v2 tree in bytes.
     SnapshotSaved(LogIndex, u64),
     /// The connection of this v2 watcher has closed.

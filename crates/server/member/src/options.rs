@@ -214,6 +214,13 @@ impl Options {
         self.store.total_bytes / 16
     }
 
+    /// Returns the memory for the log's entries at a start, and for the v2 values that are replaced
+    /// while a snapshot still needs them. That is about a 14th of the memory limit.
+    #[must_use]
+    pub fn transient_bytes(&self) -> usize {
+        self.store.total_bytes / 8
+    }
+
     /// Returns settings for a member that a tool runs briefly, without other members and without
     /// listeners.
     #[must_use]

@@ -20,6 +20,7 @@ mod replay;
 mod salvage;
 mod scrub;
 pub mod snap;
+mod spill;
 mod writer;
 
 pub use clean_stop::CleanStop;

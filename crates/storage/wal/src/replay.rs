@@ -1,7 +1,7 @@
 //! Restores the state of a member from the records of its log.
 //!
 //! Owns:       nothing after the replay has ended.
-//! Uses:       `reader`, `record`.
+//! Uses:       `reader`, `record`, `spill`.
 //! Never:      writes to the log.
 //! Invariants: entries are contiguous, starting after the snapshot; an entry replaces an earlier
 //!             one with the same index.
@@ -16,6 +16,7 @@ use types::{LogIndex, Term};
 
 use crate::reader::{Next, RecordReader, Segment};
 use crate::record::{Kind, METADATA_AT, Metadata, Record, WalSnapshot};
+use crate::spill::Spill;
 use crate::{WalError, names};
 
 /// The highest log index that is accepted in a record. It is far below `u64::MAX`, so that adding
@@ -118,17 +119,18 @@ pub(crate) fn open_listed(
 }
 
 /// Opens and reads the log after the snapshot `start`. `claim` gets the segments before they are
-/// read, so that a writer can lock them.
+/// read, so that a writer can lock them. Without `spill`, all entries are in memory.
 pub(crate) fn open_and_replay(
     disk: &dyn Disk,
     dir: &Path,
     start: &WalSnapshot,
     mode: OpenMode,
+    spill: Option<&Spill>,
     claim: impl Fn(&[Segment]) -> Result<(), WalError>,
 ) -> Result<(Vec<Segment>, Replay, End), WalError> {
     let read = |segments: Vec<Segment>| {
         claim(&segments)?;
-        replay(dir, &segments, start).map(|(replay, end)| (segments, replay, end))
+        replay(dir, &segments, start, spill.cloned()).map(|(replay, end)| (segments, replay, end))
     };
 
     match read(open_segments(disk, dir, LogIndex(start.index), mode)?) {
@@ -148,6 +150,7 @@ fn replay(
     dir: &Path,
     segments: &[Segment],
     start: &WalSnapshot,
+    spill: Option<Spill>,
 ) -> Result<(Replay, End), WalError> {
     let mut reader = RecordReader::new(segments)?;
     let mut state = State {
@@ -157,6 +160,7 @@ fn replay(
         metadata: None,
         last_index: LogIndex(0),
         replay: Replay::default(),
+        spill,
     };
 
     let tail = loop {
@@ -225,6 +229,7 @@ struct State<'a> {
     metadata: Option<Bytes>,
     last_index: LogIndex,
     replay: Replay,
+    spill: Option<Spill>,
 }
 
 impl State<'_> {
@@ -299,6 +304,9 @@ impl State<'_> {
             }
         }
         entries.push(entry);
+        if let Some(spill) = &mut self.spill {
+            spill.added(entries);
+        }
         Ok(())
     }
 

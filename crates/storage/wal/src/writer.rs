@@ -25,6 +25,7 @@ use types::LogIndex;
 use crate::reader::Segment;
 use crate::record::{self, Kind, Metadata, WalSnapshot};
 use crate::replay::{self, End, Replay, Tail};
+use crate::spill::Spill;
 use crate::{Scrubber, WalError, names};
 use appender::Appender;
 
@@ -180,14 +181,30 @@ impl Wal {
         start: WalSnapshot,
         options: Options,
     ) -> Result<(Self, Replay), WalError> {
+        Self::open_within(disk, dir, start, options, usize::MAX)
+    }
+
+    /// Like [`Wal::open`], but the entries' data takes about `memory_bytes` of memory at most. The
+    /// rest is mapped from temporary files.
+    ///
+    /// # Errors
+    /// As [`Wal::open`].
+    pub fn open_within(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        start: WalSnapshot,
+        options: Options,
+        memory_bytes: usize,
+    ) -> Result<(Self, Replay), WalError> {
         // The segments are locked before a leftover `0.tmp` is removed. If another process is using
         // the log, `0.tmp` may be the next segment that the process is preparing, and must stay.
         let claim = |segments: &[Segment]| {
             segments.iter().try_for_each(|segment| lock(&segment.file, &segment.path))?;
             remove_stale_next_segments(&*disk, dir)
         };
+        let spill = Spill::new(Arc::clone(&disk), dir, memory_bytes);
         let (segments, mut replay, end) =
-            replay::open_and_replay(&*disk, dir, &start, OpenMode::ReadWrite, claim)?;
+            replay::open_and_replay(&*disk, dir, &start, OpenMode::ReadWrite, Some(&spill), claim)?;
 
         // An invalid end of the segment is about to be cut off. It looks like a write that a crash
         // interrupted, but may be corruption with valid records after it. The copy preserves those
@@ -215,7 +232,7 @@ impl Wal {
     /// running, the error may be temporary, because the member has just deleted a segment or is
     /// writing a record; a retry then works. File system errors are returned too.
     pub fn read(disk: &dyn Disk, dir: &Path, start: WalSnapshot) -> Result<Replay, WalError> {
-        let read = replay::open_and_replay(disk, dir, &start, OpenMode::Read, |_| Ok(()));
+        let read = replay::open_and_replay(disk, dir, &start, OpenMode::Read, None, |_| Ok(()));
         read.map(|(_, replay, _)| replay)
     }
 

@@ -62,6 +62,8 @@ pub struct Apply {
     /// The unpublished revisions of large deletes whose events were too many to keep.
     dropped_events: Vec<Revision>,
     snapshots: SnapshotTrigger,
+    /// While a snapshot holds a copy of the v2 tree: the size of the v2 events since then.
+    diverged_v2_bytes: Option<usize>,
     /// Counts the installed snapshots. Each compaction job carries the count from when it was
     /// created, so that a job for a database that a snapshot has since replaced can be skipped.
     generation: Generation,
@@ -75,7 +77,8 @@ pub struct Apply {
 
 /// What the step waits for. The `Option` fields hold the response once it has arrived.
 enum Waiting {
-    /// Too many applied rows are in memory. `Flush` must start committing them to the database.
+    /// Too many applied rows are in memory, so `Flush` must start committing them to the database.
+    /// Or too many replaced v2 values are, so `Snapshots` must release its copy of the tree.
     Room,
     /// `Raft` must report the configuration that results from this entry.
     ConfState(Entry, Receipt, Box<ConfDecision>, Option<Box<ConfState>>),
@@ -100,6 +103,11 @@ impl Step for Apply {
             (ToApply::SnapshotSaved(index, bytes), _) => {
                 self.snapshots.ended(index, bytes);
                 self.shared.owes_snapshot.store(self.snapshots.is_demanded(), Ordering::Relaxed);
+            }
+            (ToApply::TreeHeld, _) => self.diverged_v2_bytes = Some(0),
+            (ToApply::TreeReleased, _) => {
+                self.diverged_v2_bytes = None;
+                self.receive(ToApply::RoomMade);
             }
             (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
             (ToApply::Replaced(view), Some(Waiting::Database(.., response))) => {
@@ -192,6 +200,7 @@ impl Apply {
                 shared.tuning.memory.replayed_bytes(),
                 snapshot_index,
             ),
+            diverged_v2_bytes: None,
             generation: Generation::default(),
             v2_watchers: V2Watchers::new(leave, shared.closing.subscribe(), &shared.tuning.memory),
             reported: LogIndex(0),
@@ -215,6 +224,12 @@ impl Apply {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);
                 host.send(Message::Flush(ToFlush::Hurry));
+            }
+            // A snapshot's copy of the v2 tree keeps each value that is replaced meanwhile. Fast
+            // writers could so double the tree.
+            ApplyJob::Entries(..) if self.has_v2_tree_diverged() => {
+                self.jobs.push_front(job);
+                self.waiting = Some(Waiting::Room);
             }
             ApplyJob::Entries(entries, receipt) => self.entries(entries, receipt, host)?,
             ApplyJob::Install(snapshot, receipt) => self.begin_install(snapshot, receipt, host),
@@ -240,6 +255,10 @@ impl Apply {
             ApplyJob::V2Watch(registrations) => self.register_v2(registrations),
         }
         Ok(())
+    }
+
+    fn has_v2_tree_diverged(&self) -> bool {
+        self.diverged_v2_bytes.is_some_and(|bytes| bytes > self.shared.options.transient_bytes())
     }
 
     /// Applies one configuration change or one chunk of normal entries from the front of

@@ -46,7 +46,7 @@ impl Snapshots {
         }
     }
 
-    fn save(&mut self, frozen: &Frozen, host: &dyn Host) -> Result<(), WalError> {
+    fn save(&mut self, frozen: Frozen, host: &dyn Host) -> Result<(), WalError> {
         // A snapshot at this index or a later index exists already, for example because a snapshot
         // from the leader was installed meanwhile. `Apply` still needs a response, or it would
         // never begin another snapshot.
@@ -56,10 +56,11 @@ impl Snapshots {
             return Ok(());
         }
 
-        let snapshot = raft_snapshot(frozen, &self.shared.options)?;
+        let index = frozen.index;
+        let snapshot = raft_snapshot(frozen, &self.shared.options, host)?;
         let SnapshotsHandles { clock, stats, .. } = &self.shared;
         let record = snap_file::save(clock.as_ref(), stats, &self.snaps, &snapshot)?;
-        self.saved = (frozen.index, snapshot.data.len() as u64);
+        self.saved = (index, snapshot.data.len() as u64);
 
         // Startup uses the file only if the log has a record of it, and ignores a record above the
         // log's commit index. So the record goes through `Raft`, which writes the commit index
@@ -131,13 +132,15 @@ impl Step for Snapshots {
 
         match job {
             None => {}
-            Some(ToSnapshots::Save(frozen)) => self.save(&frozen, host).map_err(fatal)?,
+            Some(ToSnapshots::Save(frozen)) => self.save(*frozen, host).map_err(fatal)?,
             Some(ToSnapshots::Recorded) => self.release(host).map_err(fatal)?,
             Some(ToSnapshots::ForFollower(frozen, view)) => {
+                let term_jumps = frozen.term_jumps.clone();
+                let snapshot = raft_snapshot(*frozen, &self.shared.options, host).map_err(fatal)?;
+
                 // Corruption must not spread to the follower.
                 view.check().map_err(FatalError::during("send snapshot"))?;
-                let snapshot = raft_snapshot(&frozen, &self.shared.options).map_err(fatal)?;
-                host.send(Message::Raft(ToRaft::Snapshot(snapshot, view, frozen.term_jumps)));
+                host.send(Message::Raft(ToRaft::Snapshot(snapshot, view, term_jumps)));
             }
             Some(ToSnapshots::Installed(index)) => self.newest = self.newest.max(index),
         }
@@ -148,13 +151,15 @@ impl Step for Snapshots {
 }
 
 /// Builds a raft snapshot from the state in `frozen`. Its data is the v2 tree as JSON.
-fn raft_snapshot(frozen: &Frozen, options: &Options) -> Result<Snapshot, WalError> {
-    Ok(Snapshot {
-        data: tree_json(&frozen.v2, options)?,
-        metadata: SnapshotMetadata {
-            conf_state: frozen.conf_state.clone(),
-            index: frozen.index.0,
-            term: frozen.term.0,
-        },
-    })
+fn raft_snapshot(frozen: Frozen, options: &Options, host: &dyn Host) -> Result<Snapshot, WalError> {
+    let Frozen { v2, conf_state, index, term, .. } = frozen;
+
+    // This copy of the tree keeps the values that `Apply` replaces, so `Apply` must know of it.
+    host.send(Message::Apply(ToApply::TreeHeld));
+    let json = tree_json(&v2, options);
+    drop(v2);
+    host.send(Message::Apply(ToApply::TreeReleased));
+
+    let metadata = SnapshotMetadata { conf_state, index: index.0, term: term.0 };
+    Ok(Snapshot { data: json?, metadata })
 }

@@ -361,3 +361,27 @@ fn entries_truncated_before_a_snapshot_do_not_reappear_on_replay() {
     wal.save_snapshot(&snapshot(2, 2)).unwrap();
     assert_eq!(Wal::read(&*sim.disk(), dir(), snapshot(2, 2)).unwrap().entries, []);
 }
+
+#[test]
+fn entries_beyond_the_memory_are_replayed_alike() {
+    let sim = fresh(1);
+    let mut wal = create(&sim, SMALL);
+    // The second leader overwrites entries that are in a temporary file by then.
+    for (term, indexes) in [(1, 1..40), (2, 10..50)] {
+        for index in indexes {
+            let data = format!("{term}/{index};").repeat(usize::try_from(index % 7).unwrap());
+            wal.append(&[entry(term, index, data)], None).unwrap();
+            wal.flush(true).unwrap();
+        }
+    }
+    drop(wal);
+    let expected = open(&sim, SMALL).unwrap().1;
+    let files = list(&*sim.disk());
+
+    for memory_bytes in [0, 1, 50, 300] {
+        let start = WalSnapshot::default();
+        let (_, replay) = Wal::open_within(sim.disk(), dir(), start, SMALL, memory_bytes).unwrap();
+        assert_eq!(replay, expected);
+        assert_eq!(list(&*sim.disk()), files);
+    }
+}

@@ -64,6 +64,10 @@ impl Apply {
                 self.shared.logins.notify();
             }
 
+            if let Some(bytes) = &mut self.diverged_v2_bytes {
+                *bytes += applied.v2_events.iter().map(|event| event.text_bytes()).sum::<usize>();
+            }
+
             self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));
             if applied.deferred_keys > 0 {
                 self.begin_delete(revision, applied.deferred_keys, applied.events);

@@ -13,14 +13,11 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(2);
 /// The rest of the limit is for the binary, and for the kernel's buffers.
 const PEAK_KIB: u64 = MEMORY_KIB * 7 / 8;
-/// With large values, a start briefly takes up to 50 MiB more, which can come close to the limit
-/// (decision 0083). This bound catches a second copy of the tree and its JSON, but not that peak.
-const LARGE_VALUES_PEAK_KIB: u64 = MEMORY_KIB * 5 / 4;
 
 /// Runs `work`, and checks the member's memory meanwhile. The kernel's own peak would include the
 /// mapped JSON of snapshots, which a memory limit can reclaim.
 #[track_caller]
-fn within_memory<T: Send>(member: &Etcd, max_kib: u64, work: impl FnOnce() -> T + Send) -> T {
+fn within_memory<T: Send>(member: &Etcd, work: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| {
         let worker = scope.spawn(work);
         let mut peak_kib = 0;
@@ -29,17 +26,17 @@ fn within_memory<T: Send>(member: &Etcd, max_kib: u64, work: impl FnOnce() -> T 
             worker.is_finished().then_some(())
         };
         poll_every(SAMPLE_INTERVAL, 2 * TIMEOUT, sample).expect("the work ends");
-        assert!(peak_kib < max_kib, "{peak_kib} KiB");
+        assert!(peak_kib < PEAK_KIB, "{peak_kib} KiB");
         worker.join().expect("the work succeeds")
     })
 }
 
 /// Starts a stopped member, and checks its memory until it has the v2 key `last`.
-fn restart_within_memory(cluster: &mut Cluster, number: usize, max_kib: u64) {
+fn restart_within_memory(cluster: &mut Cluster, number: usize) {
     *cluster.member_mut(number) = cluster.specs()[number].spawn();
     let server = cluster.member(number).client();
     let has_key = || http::get(server, "/v2/keys/last").ok().filter(|reply| reply.status == 200);
-    within_memory(cluster.member(number), max_kib, || eventually("the last key", TIMEOUT, has_key));
+    within_memory(cluster.member(number), || eventually("the last key", TIMEOUT, has_key));
 }
 
 /// Appends `value` to a queue until that is refused. Returns the length of the queue.
@@ -47,9 +44,7 @@ fn fill(member: &Etcd, value: &str) -> usize {
     let (server, form) = (member.client(), format!("value={value}"));
     let post = || http::form(server, "POST", "/v2/keys/queue?noValueOnSuccess=true", &form);
     let mut replies = (0..5000).map(|length| (length, post().expect("a response")));
-    let refusal = within_memory(member, LARGE_VALUES_PEAK_KIB, move || {
-        replies.find(|(_, reply)| reply.status != 201)
-    });
+    let refusal = within_memory(member, move || replies.find(|(_, reply)| reply.status != 201));
 
     let (length, reply) = refusal.expect("a refusal");
     assert!(reply.body.contains(EtcdError::KeyMemoryFull.text()), "{reply:?}");
@@ -71,7 +66,7 @@ fn a_v2_queue_is_refused_before_it_fills_the_memory() {
         assert!(length > 1100, "only {length} values of 50 kB fit");
 
         cluster.member_mut(0).kill9();
-        restart_within_memory(&mut cluster, 0, LARGE_VALUES_PEAK_KIB);
+        restart_within_memory(&mut cluster, 0);
         cluster.member_mut(0).wait_ready(TIMEOUT);
         assert_eq!(send("PUT", "last", "refresh=true&ttl=600"), 200);
         assert_eq!(send("PUT", "last", "value=w"), 200);
@@ -96,12 +91,9 @@ fn full_trees_of_deep_directories_or_long_expiring_paths_are_loaded_and_deleted(
             assert!((0..10_000).position(is_refused).is_some_and(|keys| keys > 1000));
 
             cluster.member_mut(0).terminate();
-            restart_within_memory(&mut cluster, 0, PEAK_KIB);
+            restart_within_memory(&mut cluster, 0);
             let delete = || http::form(server, "DELETE", "/v2/keys/k?recursive=true", "");
-            assert_eq!(
-                within_memory(cluster.member(0), PEAK_KIB, delete).expect("a response").status,
-                200
-            );
+            assert_eq!(within_memory(cluster.member(0), delete).expect("a response").status, 200);
         });
     }
 }
@@ -129,12 +121,34 @@ fn a_full_v2_tree_whose_json_exceeds_the_memory_reaches_a_follower() {
         });
         let index = v2::put(server, "last", "value=v");
 
-        restart_within_memory(&mut cluster, away, LARGE_VALUES_PEAK_KIB);
+        restart_within_memory(&mut cluster, away);
         let follower = cluster.member(away).client();
         let has_caught_up = move || (v2::index_of(follower) >= index).then_some(());
-        within_memory(cluster.member(away), LARGE_VALUES_PEAK_KIB, || {
-            eventually("the snapshot", TIMEOUT, has_caught_up)
-        });
+        within_memory(cluster.member(away), || eventually("the snapshot", TIMEOUT, has_caught_up));
         cluster.member(away).wait_log("installing snapshot", TIMEOUT);
+    });
+}
+
+#[test]
+fn a_full_v2_tree_is_overwritten_during_snapshots_and_starts_with_that_log() {
+    with_memory(MEMORY_KIB, || {
+        let flags = [("unsafe-no-fsync", "true")];
+        let mut cluster = Cluster::with_options("v2-overwritten", &[Program::Ours], &flags);
+        let server = cluster.member(0).client();
+        v2::put(server, "last", "value=v");
+
+        // The escapes make a snapshot slow, and the overwrites are quick.
+        let set = |number: usize, value: &str| {
+            let path = format!("/v2/keys/k/{number}?noValueOnSuccess=true");
+            http::form(server, "PUT", &path, &format!("value={value}")).expect("a response").status
+        };
+        let (slow, quick) = ("<".repeat(500_000), "v".repeat(500_000));
+        within_memory(cluster.member(0), || {
+            let keys = (0..500).position(|number| set(number, &slow) != 201).expect("a refusal");
+            assert!((0..keys).all(|number| set(number, &quick) == 200));
+        });
+
+        cluster.member_mut(0).kill9();
+        restart_within_memory(&mut cluster, 0);
     });
 }
