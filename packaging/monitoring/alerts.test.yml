@@ -136,6 +136,13 @@ tests:
       - {expr: 'count(ALERTS{alertname="EtcdCertificateEnds", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'etcd_tls_client_certificate_days_left{due="false",name="job"}', values: 0.5x120}
+      - {series: 'etcd_tls_client_certificate_days_left{due="true",name="app"}', values: _x30 29x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdClientCertificateEnds", alertstate="firing"})', eval_time: 80m}
+      - {expr: 'count by (name) (ALERTS{alertname="EtcdClientCertificateEnds", alertstate="firing"})', eval_time: 100m, exp_samples: [{labels: '{name="app"}', value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'etcd_tls_reload_failures_total', values: 0x30 1x60}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="EtcdCertificateNotLoaded", alertstate="firing"})', eval_time: 25m}

@@ -148,6 +148,13 @@ groups:
         annotations:
           summary: "{{ $labels.file }} has less than 7 days left."
           description: "Replace the file. No restart is needed."
+      - alert: EtcdClientCertificateEnds
+        expr: min by (job, name) (etcd_tls_client_certificate_days_left{due="true"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The client {{ $labels.name }} is connected with a certificate that expires soon or has expired."
+          description: "Renew the client's certificate, and make the client reconnect."
       - alert: EtcdCertificateNotLoaded
         expr: increase(etcd_tls_reload_failures_total[1h]) > 0
         labels: {severity: warning}

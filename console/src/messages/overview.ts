@@ -258,6 +258,20 @@ export const overview = {
     "New connections fail once it expires. Replace the file: members reload it within a second, without a restart.",
     "过期后新的连接将会失败。请替换证书文件：成员会在一秒内重新读取，无需重启。",
   ],
+  clientEndsSoonShort: ["A client’s certificate expires soon", "客户端的证书即将过期"],
+  clientEndedShort: ["A client’s certificate has expired", "客户端的证书已过期"],
+  clientEndsSoonTitle: [
+    "The client “{client}” is connected to {names} with a certificate that expires on {date}",
+    "客户端“{client}”连接 {names} 所用的证书将于 {date} 过期",
+  ],
+  clientEndedTitle: [
+    "The client “{client}” is connected to {names} with a certificate that expired on {date}",
+    "客户端“{client}”连接 {names} 所用的证书已于 {date} 过期",
+  ],
+  clientAdvice: [
+    "Renew the client’s certificate, and make the client reconnect. It cannot connect with an expired one.",
+    "请续签该客户端的证书，并让它重新连接。证书过期后它将无法建立连接。",
+  ],
   clientCertificate: ["certificate of the client port", "客户端端口证书"],
   peerCertificate: ["peer certificate", "成员间证书"],
   clientCa: ["client CA", "客户端 CA"],

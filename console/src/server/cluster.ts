@@ -12,7 +12,8 @@ export type Alarm = "NOSPACE" | "CORRUPT";
 export type Failure = "refused" | "timeout" | "unreachable" | "name" | "tls" | "other";
 
 export interface Certificate {
-  purpose: "client" | "peer" | "client CA" | "peer CA";
+  /** Missing for the certificate of a connected client. */
+  purpose?: "client" | "peer" | "client CA" | "peer CA";
   name?: string;
   ends_unix_ms?: string;
 }

@@ -62,6 +62,8 @@ const TEXTS: Record<string, [short: MessageName, title: MessageName, advice: Mes
   "clock-skew": ["clockSkewShort", "clockSkewTitle", "clockSkewAdvice"],
   "certificate-expiring": ["endsSoonShort", "endsSoonTitle", "renewAdvice"],
   "certificate-expired": ["endedShort", "endedTitle", "renewAdvice"],
+  "client-certificate-expiring": ["clientEndsSoonShort", "clientEndsSoonTitle", "clientAdvice"],
+  "client-certificate-expired": ["clientEndedShort", "clientEndedTitle", "clientAdvice"],
   "archive-failing": ["archiveFailsShort", "archiveFailsTitle", "archiveAdvice"],
   "archive-ambiguous": ["archiveAmbiguousShort", "archiveAmbiguousTitle", "archiveAmbiguousAdvice"],
   "archive-behind": ["archiveBehindShort", "archiveBehindTitle", "archiveAdvice"],
@@ -78,7 +80,7 @@ const FAILURES: Record<Failure, MessageName> = {
   tls: "failureTls",
   other: "failureOther",
 };
-const PURPOSES: Record<Certificate["purpose"], MessageName> = {
+const PURPOSES: Record<NonNullable<Certificate["purpose"]>, MessageName> = {
   client: "clientCertificate",
   peer: "peerCertificate",
   "client CA": "clientCa",
@@ -125,6 +127,7 @@ function valuesOf(reported: Reported, members: Member[], { quorum }: Cluster): V
       name,
       members: list(members),
     }),
+    client: name,
     date: dateText(Number(ends_unix_ms)),
   };
 }

@@ -100,6 +100,11 @@ pub(crate) enum Problem<'a> {
         users: Vec<Member<'a>>,
         has_expired: bool,
     },
+    ClientCertificate {
+        certificate: &'a Certificate,
+        members: Vec<Member<'a>>,
+        has_expired: bool,
+    },
     Archive(Member<'a>, &'a ArchiveProgress),
     NoArchiveWriter,
     EndpointDown {
@@ -280,6 +285,7 @@ impl Problem<'_> {
                 .cause(format!("{}'s clock is {ms} ms off {}'s", name_of(it), name_of(other)))
                 .remedy("Synchronise the clocks with NTP."),
             Self::Certificate { certificate, users, has_expired } => expiry(certificate, users, *has_expired),
+            Self::ClientCertificate { certificate, members, has_expired } => client_expiry(certificate, members, *has_expired),
             Self::Archive(writer, progress) => archive(writer, progress),
             Self::NoArchiveWriter => draft("no-archive-writer", Warning, &[])
                 .cause("no member that responds writes the archive")
@@ -373,6 +379,24 @@ fn expiry(certificate: &Certificate, users: &[Member<'_>], has_expired: bool) ->
     let finding = draft
         .cause(format!("the {purpose} certificate {name:?} of {users} {verb} at {time}"))
         .remedy("Replace the file; the member reads it again without a restart.");
+    Finding { certificate: Some(certificate.clone()), ..finding }
+}
+
+/// An expired certificate is only a warning, because the client may have a new one for its next
+/// connection.
+fn client_expiry(certificate: &Certificate, members: &[Member<'_>], has_expired: bool) -> Finding {
+    let Certificate { name, ends_unix_ms, .. } = certificate;
+    let (kind, verb) = if has_expired {
+        ("client-certificate-expired", "expired")
+    } else {
+        ("client-certificate-expiring", "expires")
+    };
+
+    let connected = names(members);
+    let time = time(*ends_unix_ms);
+    let finding = draft(kind, Warning, members)
+        .cause(format!("the client {name:?} is connected to {connected} with a certificate that {verb} at {time}"))
+        .remedy("Renew the client's certificate, and make the client reconnect. It cannot connect with an expired one.");
     Finding { certificate: Some(certificate.clone()), ..finding }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use proto::etch::{ArchiveProgress, MemberState, MembersResponse};
+use proto::etch::{ArchiveProgress, Certificate, MemberState, MembersResponse};
 
 use crate::finding::Problem;
 use crate::report::Report;
@@ -141,25 +141,39 @@ fn clocks<'a>(roster: &Roster<'a>) -> Vec<Problem<'a>> {
     clocks.into_iter().filter_map(skew).collect()
 }
 
-/// Finds the certificates that have expired or expire soon. A certificate that several members use
-/// is reported once.
+/// Finds the certificates of members and of their clients that have expired or expire soon.
 fn certificates<'a>(members: &[&'a MemberState], now_ms: i64) -> Vec<Problem<'a>> {
-    let mut expiring = BTreeMap::new();
-    for member in members {
-        for certificate in &member.certificates {
-            if certificate.ends_unix_ms.saturating_sub(now_ms) < CERTIFICATE_WARNING_MS {
-                let key = (certificate.ends_unix_ms, &certificate.purpose, &certificate.name);
-                let (_, users) = expiring.entry(key).or_insert((certificate, Vec::new()));
-                users.push(*member);
-            }
+    let mut problems = Vec::new();
+    for (certificate, users) in by_certificate(members, |member| &member.certificates) {
+        let left_ms = certificate.ends_unix_ms.saturating_sub(now_ms);
+        if left_ms < CERTIFICATE_WARNING_MS {
+            problems.push(Problem::Certificate { certificate, users, has_expired: left_ms <= 0 });
         }
     }
 
-    let problems = expiring.into_values().map(|(certificate, mut users)| {
-        users.dedup_by_key(|user| user.id);
-        Problem::Certificate { certificate, users, has_expired: certificate.ends_unix_ms <= now_ms }
-    });
-    problems.collect()
+    // Members report only those certificates of their clients that are due.
+    for (certificate, members) in by_certificate(members, |member| &member.client_certificates) {
+        let has_expired = certificate.ends_unix_ms <= now_ms;
+        problems.push(Problem::ClientCertificate { certificate, members, has_expired });
+    }
+    problems
+}
+
+/// Returns each certificate once, with the members that report it, in the order of expiry.
+fn by_certificate<'a>(
+    members: &[&'a MemberState],
+    reported: fn(&MemberState) -> &Vec<Certificate>,
+) -> impl Iterator<Item = (&'a Certificate, Vec<&'a MemberState>)> + use<'a> {
+    let mut groups = BTreeMap::new();
+    for member in members {
+        for certificate in reported(member) {
+            let key = (certificate.ends_unix_ms, &certificate.purpose, &certificate.name);
+            let (_, reporters) = groups.entry(key).or_insert((certificate, Vec::new()));
+            reporters.push(*member);
+            reporters.dedup_by_key(|reporter| reporter.id);
+        }
+    }
+    groups.into_values()
 }
 
 fn archive<'a>(members: &[&'a MemberState], roster: &Roster<'a>) -> Option<Problem<'a>> {

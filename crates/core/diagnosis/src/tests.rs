@@ -58,6 +58,13 @@ impl Scene {
         self.cluster.members.iter_mut().for_each(|it| it.certificates.push(certificate.clone()));
     }
 
+    fn serve_client_for(&mut self, days: i64) {
+        let certificate = Certificate { ends_unix_ms: days * 86_400_000, ..Certificate::default() };
+        for member in &mut self.cluster.members {
+            member.client_certificates.push(certificate.clone());
+        }
+    }
+
     fn archive_with_lag(&mut self, ms: i64) {
         let progress =
             ArchiveProgress { safe_unix_ms: 1, unix_ms: 1 + ms, ..ArchiveProgress::default() };
@@ -103,6 +110,8 @@ fn each_cluster_problem_is_reported_as_its_own_finding() {
     check(|it| it.expire_in(31), "", 1);
     check(|it| it.expire_in(29), "certificate-expiring", 1);
     check(|it| it.expire_in(-1), "certificate-expired", 0);
+    check(|it| it.serve_client_for(1), "client-certificate-expiring", 1);
+    check(|it| it.serve_client_for(-1), "client-certificate-expired", 1);
     check(|it| it.archive_with_lag(59_000), "", 1);
     check(|it| it.archive_with_lag(61_000), "archive-behind", 1);
     check(|it| it.report(2).has_archive = true, "no-archive-writer", 1);

@@ -117,7 +117,10 @@ pub(crate) fn identity(
     key: &Path,
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, TlsError> {
-    identity_in(&read(cert)?, &read(key)?, cert, provider)
+    // If one file has both, a second read could find the key of a renewed certificate.
+    let chain = read(cert)?;
+    let key = if key == cert { chain.clone() } else { read(key)? };
+    identity_in(&chain, &key, cert, provider)
 }
 
 /// Like [`identity`], for PEM data. Errors call the chain `path`.

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 use types::{ClusterId, EtcdError, LeaseId, LogIndex, NodeId, Revision, Term, V2Error};
 use v2store::Watch;
 
-use crate::certificates::{Certificate, Lister};
+use crate::certificates::{Certificates, Lister};
 use crate::sync_readings::SyncReadings;
 use crate::threads::pinned_body::PinnedBody;
 use crate::threads::router::Router;
@@ -165,16 +165,13 @@ impl Handle {
 
     /// Sets the function behind [`Handle::certificates`], which must not block. Only the first call
     /// counts.
-    pub fn list_certificates_with(
-        &self,
-        list: impl Fn() -> Vec<Certificate> + Send + Sync + 'static,
-    ) {
+    pub fn list_certificates_with(&self, list: impl Fn() -> Certificates + Send + Sync + 'static) {
         self.inner.certificates.get_or_init(|| Box::new(list));
     }
 
-    /// Returns the certificates that this member has loaded.
+    /// Returns the certificates of this member and of its clients.
     #[must_use]
-    pub fn certificates(&self) -> Vec<Certificate> {
+    pub fn certificates(&self) -> Certificates {
         self.inner.certificates.get().map(|list| list()).unwrap_or_default()
     }
 

@@ -18,7 +18,7 @@ mod sync_readings;
 mod threads;
 
 pub use authors::{Authorship, Series};
-pub use certificates::Certificate;
+pub use certificates::{Certificate, Certificates};
 pub use handle::{Handle, LoadCounter, Status};
 pub use member::V2Delivery;
 pub use member::message::Defragmented;

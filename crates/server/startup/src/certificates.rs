@@ -4,10 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use config::Security;
-use runtime::Certificate;
+use runtime::{Certificate, Certificates};
 
-/// Returns a function that lists the certificates of these settings as they are loaded at the time.
-pub(crate) fn lister(security: &Security) -> impl Fn() -> Vec<Certificate> + use<> {
+use crate::client_certificates;
+
+/// Returns a function that lists the certificates of these settings as they are loaded at the time,
+/// and those of connected clients.
+pub(crate) fn lister(security: &Security) -> impl Fn() -> Certificates + use<> {
     let (clients, peers) = (security.clients.as_ref(), security.peers.as_ref());
     let files = [
         ("client", clients.map(|it| it.cert.clone())),
@@ -23,7 +26,8 @@ pub(crate) fn lister(security: &Security) -> impl Fn() -> Vec<Certificate> + use
         let ends = tls::certificate_expiries();
         let loaded =
             |(purpose, path): &(&str, PathBuf)| Some(describe(purpose, path, ends.get(path)?));
-        files.iter().filter_map(loaded).collect()
+        let own = files.iter().filter_map(loaded).collect();
+        Certificates { own, of_clients: client_certificates::due() }
     }
 }
 

@@ -14,6 +14,7 @@ mod automatic;
 mod bootstrap;
 mod certificates;
 mod check;
+mod client_certificates;
 mod clients;
 mod descriptors;
 mod dial;

@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 
+use crate::client_certificates::Registration;
 use crate::clients::{self, Socket};
 
 /// First byte of a TLS connection; no HTTP request begins with it.
@@ -161,6 +162,8 @@ impl Connection {
         let security = accepted.names.clone().map_or(Security::Encrypted, proved);
         let speaks_http2 = accepted.stream.get_ref().1.alpn_protocol() == Some(b"h2");
         let client = Client { remote, security, speaks_http2, slot: self.slot };
+        let presented = accepted.stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let _registration = presented.and_then(|der| Registration::of(der));
         let stream: Box<dyn Stream> = Box::new(acceptor.until_revoked(accepted));
         self.front.serve(stream, client, self.stopped).await;
     }

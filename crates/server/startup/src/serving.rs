@@ -197,6 +197,7 @@ pub(crate) fn router_of(
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);
     let gates = config.gates;
     context.metrics.add_source(renewal::add_metrics);
+    context.metrics.add_source(crate::client_certificates::add_metrics);
     if let Some(audit) = audit {
         context.metrics.add_source(move |families| {
             let help = "Audit log records dropped because the disk was full or slow.";

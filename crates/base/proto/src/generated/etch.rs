@@ -394,10 +394,10 @@ pub struct Finding {
     #[prost(message, optional, tag = "9")]
     pub certificate: ::core::option::Option<Certificate>,
 }
-/// Of the certificates in one file, the one that expires first.
+/// A connected client's certificate, or the one in a member's file that expires first.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Certificate {
-    /// `client`, `peer`, `client CA` or `peer CA`.
+    /// What the member uses it for: `client`, `peer`, `client CA` or `peer CA`. Empty for a connected client.
     #[prost(string, tag = "1")]
     pub purpose: ::prost::alloc::string::String,
     /// The common name, or the name of the file if there is none.
@@ -463,6 +463,9 @@ pub struct MemberState {
     /// Where it was asked, if not at its peer URLs.
     #[prost(string, tag = "20")]
     pub endpoint: ::prost::alloc::string::String,
+    /// The certificates of connected clients that are due for renewal, at most ten.
+    #[prost(message, repeated, tag = "21")]
+    pub client_certificates: ::prost::alloc::vec::Vec<Certificate>,
 }
 /// The fields are those of `ArchiveStatusResponse`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -43,6 +43,13 @@ impl<'a> Outline<'a> {
         })
     }
 
+    /// Returns the start of the validity in seconds since 1970, unless it is malformed.
+    #[must_use]
+    pub fn not_before(&self) -> Option<i64> {
+        let mut validity = self.validity;
+        validity.time()
+    }
+
     /// Returns the expiry in seconds since 1970, unless it is malformed.
     #[must_use]
     pub fn not_after(&self) -> Option<i64> {

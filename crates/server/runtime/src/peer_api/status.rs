@@ -31,6 +31,9 @@ pub struct PeerStatus {
     /// The certificates that the member has loaded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
+    /// The certificates of the member's connected clients that are due for renewal.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub client_certificates: Vec<Certificate>,
     /// `None` unless the member writes the archive now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveProgress>,
@@ -181,10 +184,12 @@ pub(crate) async fn own(handle: &Handle) -> PeerStatus {
         quota_used_bytes: handle.quota_used_bytes(),
         quota_bytes: handle.options().quota_bytes,
     };
+    let certificates = handle.certificates();
     PeerStatus {
         version: handle.client_version(),
         stats: Some(stats),
-        certificates: handle.certificates(),
+        certificates: certificates.own,
+        client_certificates: certificates.of_clients,
         archive: archive_progress(handle),
         report: Some(report::own(handle, &status).await),
         unix_ms: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis().try_into().ok(),

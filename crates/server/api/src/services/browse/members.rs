@@ -58,7 +58,7 @@ async fn survey(handle: &Handle) -> (pb::MembersResponse, BTreeMap<u64, Observat
         compacted_revision: compacted_revision.0,
         cluster_version: own.cluster_version.map(|it| it.to_string()).unwrap_or_default(),
         unix_ms: unix_ms(SystemTime::now()),
-        certificates: handle.certificates().into_iter().map(certificate).collect(),
+        certificates: handle.certificates().own.into_iter().map(certificate).collect(),
         ..pb::MembersResponse::default()
     };
     (cluster, observed)
@@ -124,6 +124,7 @@ fn responding(status: PeerStatus) -> pb::MemberState {
         used_bytes: stats.quota_used_bytes,
         quota_bytes: stats.quota_bytes,
         certificates: status.certificates.into_iter().map(certificate).collect(),
+        client_certificates: status.client_certificates.into_iter().map(certificate).collect(),
         archive: status.archive.map(archive),
         ..pb::MemberState::default()
     }

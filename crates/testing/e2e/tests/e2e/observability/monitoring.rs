@@ -8,8 +8,9 @@ use serde_json::Value;
 use super::call;
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../packaging/monitoring");
-/// Has one row for each certificate, so a member without TLS has none.
-const ONLY_WITH_TLS: &str = "etcd_tls_certificate_days_left";
+/// These have one row for each certificate, so a member without TLS has none.
+const ONLY_WITH_TLS: [&str; 2] =
+    ["etcd_tls_certificate_days_left", "etcd_tls_client_certificate_days_left"];
 
 fn read(name: &str) -> String {
     std::fs::read_to_string(format!("{DIRECTORY}/{name}")).expect("read a file of the package")
@@ -42,7 +43,7 @@ fn every_metric_in_the_dashboard_and_alerts_exists() {
     promtool::parses(&metrics);
     let mut shown: BTreeSet<&str> =
         metrics.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
-    shown.insert(ONLY_WITH_TLS);
+    shown.extend(ONLY_WITH_TLS);
     let queries = read("alerts.yml") + &dashboard_queries().join(" ");
     let arguments = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let is_metric = |word: &&str| {

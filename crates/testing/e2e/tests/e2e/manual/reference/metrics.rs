@@ -25,6 +25,9 @@ const UNPROVOKED: &str = r#"
 # HELP etcd_server_held_back_total Delays, rejections and disconnections because a resource was scarce.
 # TYPE counter
 {address="",outcome="",resource="",user=""}
+# HELP etcd_tls_client_certificate_days_left Days until the certificate of a connected client expires.
+# TYPE gauge
+{due="",name=""}
 "#;
 
 #[derive(Default)]
