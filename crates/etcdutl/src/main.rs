@@ -1,4 +1,4 @@
-//! `etcdutl`: works on the files of stopped members, and moves keys from v2 to v3.
+//! `etcdutl`: works on the files of stopped members, moves keys from v2 to v3, and makes certificates.
 //!
 //! Owns:       the command line, the output, and the exit codes.
 //! Uses:       `offline` for the commands that `etcdctl` has too, `datadir` for files, `runtime` to write into a stopped
@@ -10,6 +10,7 @@
 mod advice;
 mod archive;
 mod backup_command;
+mod cert;
 mod check;
 mod completion;
 mod defrag;
@@ -18,6 +19,7 @@ mod local_member;
 mod lock;
 mod man;
 mod migrate;
+mod pki;
 mod recover;
 mod required;
 mod snapshot;
@@ -37,7 +39,7 @@ const MISUSED: i32 = 2;
 
 static PROGRAM: Program = Program {
     name: "etcdutl",
-    help: "tools for etcd's data files and for migrating from v2 to v3",
+    help: "tools for etcd's data files and certificates, and for migrating from v2 to v3",
     version: version::text,
     style: Style::Posix,
     has_help_on_stdout: false,
@@ -54,6 +56,7 @@ static PROGRAM: Program = Program {
         hashkv::COMMAND,
         migrate::COMMAND,
         check::COMMAND,
+        cert::COMMAND,
         backup_command::COMMAND,
         v2_to_v3::COMMAND,
         version::COMMAND,

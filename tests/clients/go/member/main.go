@@ -2,6 +2,7 @@
 // the machine has these servers. It is built twice: from v3.7.mod, and from v3.6.mod.
 //
 //	member [FLAGS]               serve, with etcd's flags and variables
+//	member --config-file FILE    serve, with the settings of that file
 //	member --version             print the version of the library, in etcd's form
 //	member restore FILE [FLAGS]  write the data directory of that member from a saved snapshot
 package main
@@ -25,6 +26,11 @@ func main() {
 	var err error
 	if len(os.Args) == 2 && os.Args[1] == "--version" {
 		fmt.Println("etcd Version:", version.Version)
+	} else if len(os.Args) == 3 && os.Args[1] == "--config-file" {
+		var config *embed.Config
+		if config, err = embed.ConfigFromFile(os.Args[2]); err == nil {
+			err = serve(config)
+		}
 	} else if len(os.Args) > 2 && os.Args[1] == "restore" {
 		err = restore(os.Args[2], settings(os.Args[3:]))
 	} else {

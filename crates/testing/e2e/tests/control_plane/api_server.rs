@@ -1,9 +1,10 @@
 //! A kube-apiserver: its start, requests to it, and its log.
 
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::Command;
 
-use e2e::{Authority, Cluster, Process, TempDir, eventually};
+use e2e::{Authority, Cluster, Identity, Process, TempDir, eventually};
 use serde_json::{Value, json};
 
 use crate::TIMEOUT;
@@ -13,6 +14,14 @@ pub(crate) const OBJECTS: &str = "/api/v1/namespaces/kube-public/configmaps";
 /// The source files of Kubernetes that log failed calls and watches of the storage.
 const STORAGE_FILES: [&str; 6] =
     ["cacher.go", "compact.go", "reflector.go", "status.go", "store.go", "watcher.go"];
+
+/// How kube-apiserver reaches its members.
+pub(crate) struct Storage {
+    /// Separated by commas.
+    pub(crate) servers: String,
+    pub(crate) ca: PathBuf,
+    pub(crate) client: Identity,
+}
 
 pub(crate) struct ApiServer {
     process: Process,
@@ -28,16 +37,28 @@ impl ApiServer {
         files: &TempDir,
         flags: &[&str],
     ) -> Self {
-        let host = cluster.addresses().claim();
-        let (client, accounts) = (authority.client("apiserver"), authority.client("accounts"));
+        let servers = cluster.endpoints().join(",").replace("http://", "https://");
+        let storage =
+            Storage { servers, ca: authority.ca.clone(), client: authority.client("apiserver") };
+        Self::start_on(release, cluster.addresses().claim(), storage, files, flags)
+    }
+
+    /// Like [`ApiServer::start`], for any members. It listens on `host`.
+    pub(crate) fn start_on(
+        release: &str,
+        host: Ipv4Addr,
+        Storage { servers, ca, client }: Storage,
+        files: &TempDir,
+        flags: &[&str],
+    ) -> Self {
+        let accounts = Authority::new(files.path(), "tokens").client("accounts");
         let tokens = files.join("tokens.csv");
         std::fs::write(&tokens, format!("{TOKEN},admin,1,system:masters\n")).expect("write");
-        let servers = cluster.endpoints().join(",").replace("http://", "https://");
         let releases = PathBuf::from(std::env::var_os("KUBERNETES_DIR").expect("see .ci/full"));
         let mut command = Command::new(releases.join(release).join("bin/kube-apiserver"));
         command.args(flags);
         for (flag, path) in [
-            ("etcd-cafile", &authority.ca),
+            ("etcd-cafile", &ca),
             ("etcd-certfile", &client.cert),
             ("etcd-keyfile", &client.key),
             ("service-account-key-file", &accounts.cert),

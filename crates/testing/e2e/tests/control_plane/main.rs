@@ -7,6 +7,7 @@
 
 mod api_server;
 mod full_store;
+mod issued;
 
 use std::time::Duration;
 

@@ -4,6 +4,8 @@
 //!             also Debian's `etcdctl`.
 //! Source:     Go's etcd.
 
+pub(crate) mod cert_command;
+mod client_expiry;
 mod handshake_warnings;
 #[cfg(feature = "real")]
 mod key_labels;

@@ -11,6 +11,7 @@
 
 mod applications;
 mod credentials;
+mod issued;
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
