@@ -5,7 +5,7 @@
 //!
 //! Owns:       the files in that directory.
 //! Uses:       `rcgen` for keys, certificates and revocation lists.
-//! Never:      contacts a member; parses a certificate; writes a CA's key into a holder's directory.
+//! Never:      contacts a member; writes a CA's key into a holder's directory.
 //! Invariants: every certificate is recorded before it is written, so that it can be revoked. Each
 //!             file is replaced in one step, and works beside the old and the new state of the others.
 //! Source:     docs/format/pki.md.
@@ -20,5 +20,5 @@ mod templates;
 pub(crate) use address::Address;
 pub(crate) use change::{Change, Written};
 pub(crate) use directory::{Directory, STATE_FILE};
-pub(crate) use state::{Authorities, Holder, Rotation, Side, State};
+pub(crate) use state::{Holder, Rotation, Side, State};
 pub(crate) use templates::{CONFIG_FILE, ENV_FILE};

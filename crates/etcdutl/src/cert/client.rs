@@ -33,7 +33,7 @@ fn run(call: &Call) -> Result<String> {
     let directory = Directory::open(path)?;
     let mut change = Change::begin(&directory, super::now())?;
     change.add(name, holder)?;
-    change.put_authorities(name);
+    change.put_authorities(name)?;
     change.put_env(name)?;
     let written = change.commit()?;
 

@@ -49,7 +49,7 @@ fn run(call: &Call) -> Result<String> {
     // Each configuration names all members, so it is written only once they are all added.
     let names = change.names(|_| true);
     for name in &names {
-        change.put_authorities(name);
+        change.put_authorities(name)?;
         change.put_config(name);
     }
     change.put_lists(&names)?;
@@ -58,7 +58,7 @@ fn run(call: &Call) -> Result<String> {
     let starts: String =
         names.iter().map(|it| report::start_command(&directory, &written, it)).collect();
     Ok(format!(
-        "Created the CAs. Back up {}, and keep it private: it has their keys.\n\
+        "Created the CAs. Keep {} private, because it has their keys, and back it up after each command.\n\
          The members' certificates are valid until {}.\n\n{}\n\
          Start the members:\n{starts}\
          Create a client:\n  etcdutl cert client {} admin\n",

@@ -15,7 +15,8 @@ pub(super) const COMMAND: Command = Command::new(
     &[Flag::new(&["valid"], Kind::Text, "a new lifetime, which later renewals keep")],
     |call| super::run(call, run),
 )
-.with_details("Each gets a new key. The CAs never change, and the old certificates stay valid until they expire.");
+.with_details("Each gets a new key. The CAs never change, and the old certificates stay valid until they expire.\n\
+     Files that are missing from a member's or client's directory are written again.");
 
 fn run(call: &Call) -> Result<String> {
     let (path, names) = arguments::split(call, 0)?;
@@ -41,6 +42,7 @@ fn run(call: &Call) -> Result<String> {
 
         holder.valid_seconds = valid_seconds.unwrap_or(holder.valid_seconds);
         change.issue(name)?;
+        change.put_missing(name)?;
     }
     let written = change.commit()?;
 

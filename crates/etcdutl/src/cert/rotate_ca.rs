@@ -4,17 +4,21 @@
 //! operator names the step, because a repeated command must not take the next one before all
 //! machines have the files.
 
-use anyhow::{Result, bail};
-use cli::{Call, Command};
+use anyhow::{Result, bail, ensure};
+use cli::{Call, Command, Flag, Kind};
 
 use super::{arguments, report};
-use crate::pki::{Authorities, Change, Directory, Rotation};
+use crate::pki::{Change, Directory, Rotation};
 
 pub(super) const COMMAND: Command = Command::new(
     "rotate-ca",
     "<dir> add|switch|remove",
     "take one of the three steps that replace the CAs",
-    &[],
+    &[Flag::new(
+        &["ca-valid"],
+        Kind::Text,
+        "with add: the lifetime of the new CAs; by default as before",
+    )],
     |call| super::run(call, run),
 )
 .with_details(
@@ -35,11 +39,15 @@ fn run(call: &Call) -> Result<String> {
     let now = super::now();
     let mut change = Change::begin(&directory, now)?;
     let state = &mut change.state;
+    if call.flags.is_given("ca-valid") {
+        ensure!(steps == ["add"], "--ca-valid works only with the step add");
+        state.ca_valid_seconds = arguments::seconds(call, "ca-valid")?;
+    }
+
     let (done, advice) = match (steps.first().copied(), state.rotation.take()) {
         (Some("add"), None) => {
-            state.rotation =
-                Some(Rotation::Added(Authorities::generate(state.ca_valid_seconds, now)?));
-            put_authorities(&mut change);
+            state.rotation = Some(Rotation::Added(state.new_authorities(now)?));
+            put_authorities(&mut change)?;
             (
                 "Step 1 of 3: added new CAs.",
                 format!("Then {READ_CA_ONCE}\nAfter that:\n  {}", command("switch")),
@@ -56,7 +64,7 @@ fn run(call: &Call) -> Result<String> {
             )
         }
         (Some("remove"), Some(Rotation::Switched(_))) => {
-            put_authorities(&mut change);
+            put_authorities(&mut change)?;
             (
                 "Step 3 of 3: removed the old CAs.",
                 format!("To end all trust in them, {READ_CA_ONCE}"),
@@ -79,10 +87,8 @@ fn run(call: &Call) -> Result<String> {
     Ok(format!("{done}\n\n{}\n{advice}\n", report::copies(&directory, &written)))
 }
 
-fn put_authorities(change: &mut Change<'_>) {
-    for name in change.names(|_| true) {
-        change.put_authorities(&name);
-    }
+fn put_authorities(change: &mut Change<'_>) -> Result<()> {
+    change.names(|_| true).iter().try_for_each(|name| change.put_authorities(name))
 }
 
 /// Replaces everything that the old CAs have signed.

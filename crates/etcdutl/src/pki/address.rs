@@ -49,7 +49,7 @@ impl Address {
         let port = self.port(side);
 
         // A server cannot listen on a name, whose addresses may also change.
-        if self.hosts.iter().any(|host| matches!(host, Host::Name(_))) {
+        if self.has_name() {
             return format!("https://0.0.0.0:{port}");
         }
         Vec::from_iter(self.hosts.iter().map(|host| format!("https://{host}:{port}"))).join(",")
@@ -76,12 +76,28 @@ impl Address {
 
         let is_shared = |host: &&Host| self.hosts.contains(host) && other.hosts.contains(host);
         let host = [&self.hosts[0], &other.hosts[0]].into_iter().find(is_shared);
+
+        // Members on loopback share a machine, where one with a name takes its ports on all addresses.
+        let share_machine = self.is_on_loopback() && other.is_on_loopback();
+        let host = host
+            .or((share_machine && (self.has_name() || other.has_name())).then(|| &self.hosts[0]));
         if let Some((host, port)) = host.zip(port) {
             bail!(
                 "{other_name} and {name} would both use {host}:{port}; choose ports as in {name}={host}:2381:2382"
             );
         }
         Ok(())
+    }
+
+    fn has_name(&self) -> bool {
+        self.hosts.iter().any(|host| matches!(host, Host::Name(_)))
+    }
+
+    fn is_on_loopback(&self) -> bool {
+        match &self.hosts[0] {
+            Host::Ip(ip) => ip.is_loopback(),
+            Host::Name(name) => name == "localhost",
+        }
     }
 
     fn port(&self, side: Side) -> u16 {

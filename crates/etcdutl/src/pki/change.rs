@@ -48,8 +48,10 @@ impl<'a> Change<'a> {
         Ok(Self::of(directory, state, now))
     }
 
-    fn of(directory: &'a Directory, state: State, now: i64) -> Self {
-        Self { directory, before: state.clone(), state, files: BTreeMap::new(), now }
+    fn of(directory: &'a Directory, mut state: State, now: i64) -> Self {
+        let before = state.clone();
+        state.generation += 1;
+        Self { directory, before, state, files: BTreeMap::new(), now }
     }
 
     /// Adds a holder with its certificates. It may have the name of a revoked one.
@@ -131,26 +133,67 @@ impl<'a> Change<'a> {
         holders.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Gives a holder the certificates of all trusted CAs.
-    pub(crate) fn put_authorities(&mut self, name: &str) {
+    /// Gives a holder the certificates of all trusted CAs. Those that an operator has added stay.
+    pub(crate) fn put_authorities(&mut self, name: &str) -> Result<()> {
+        let is_foreign = |state: &State, block: &str| {
+            let name_of = |der: &[u8]| {
+                tls::Outline::parse(der).map(|it| it.common_name().unwrap_or_default())
+            };
+            let name = tls::certificates_in(block.as_bytes()).first().and_then(|der| name_of(der));
+            name.is_some_and(|name| !state.owns_authority(&name))
+        };
+
         for &side in self.state.holders[name].sides() {
-            let bundle: String =
+            let mut bundle: String =
                 self.state.trusted().map(|it| it.of(side).certificate.as_str()).collect();
+
+            // A new holder's directory may have the CAs of an interrupted `init`.
+            if self.before.holders.contains_key(name) {
+                let old = self.directory.read(&format!("{name}/{}", ca_file(side)))?;
+                for block in old
+                    .split_inclusive("-----END CERTIFICATE-----")
+                    .filter(|it| is_foreign(&self.state, it))
+                {
+                    bundle += &format!("{}\n", block.trim());
+                }
+            }
             self.put(name, ca_file(side), bundle.into());
         }
+        Ok(())
+    }
+
+    /// Gives a holder the files that its directory lacks, apart from its identities.
+    pub(crate) fn put_missing(&mut self, name: &str) -> Result<()> {
+        let directory = self.directory;
+        let lacks = |file: &str| !directory.has(&format!("{name}/{file}"));
+        let holder = &self.state.holders[name];
+        let (is_member, sides) = (holder.address.is_some(), holder.sides());
+
+        if sides.iter().any(|side| lacks(ca_file(*side))) {
+            self.put_authorities(name)?;
+        }
+        if !is_member {
+            return if lacks(ENV_FILE) { self.put_env(name) } else { Ok(()) };
+        }
+
+        if lacks(CONFIG_FILE) {
+            self.put_config(name);
+        }
+        if sides.iter().any(|side| lacks(list_file(*side))) {
+            self.put_lists(&[name.to_owned()])?;
+        }
+        Ok(())
     }
 
     /// Gives these members new revocation lists.
     pub(crate) fn put_lists(&mut self, members: &[String]) -> Result<()> {
-        self.state.list_number += 1;
-
         // Go's etcd reads only one list, so each list also has the certificates of earlier CAs. A
         // member applies a list to the certificates of every CA that has no list of its own.
         for side in Side::BOTH {
-            let State { issued, authorities, list_number, .. } = &self.state;
+            let State { issued, authorities, generation, .. } = &self.state;
             let of_side = issued.iter().filter(|issued| issued.side == side);
             let revoked = of_side.filter_map(|issued| Some((issued.serial, issued.revoked_at?)));
-            let list = authorities.of(side).revocation_list(*list_number, revoked, self.now)?;
+            let list = authorities.of(side).revocation_list(*generation, revoked, self.now)?;
 
             for member in members {
                 self.put(member, list_file(side), list.clone());

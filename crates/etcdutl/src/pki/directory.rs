@@ -16,7 +16,9 @@ use super::state::{FORMAT, State};
 /// The only file with the keys of the CAs.
 pub(crate) const STATE_FILE: &str = "authority.json";
 /// The name of a file while it is written. No holder's name begins with a dot.
-const TEMPORARY_FILE: &str = ".tmp";
+const TEMPORARY_FILE: &str = ".etcdutl-cert.tmp";
+/// Repeats the state's generation, and so shows when an older state has been restored.
+const GENERATION_FILE: &str = ".generation";
 
 /// The directory, locked against other runs until this value is dropped.
 pub(crate) struct Directory {
@@ -59,7 +61,9 @@ impl Directory {
 
     /// Whether anything has this name, even a broken link.
     pub(super) fn has(&self, name: &str) -> bool {
-        fs::symlink_metadata(self.join(name)).is_ok()
+        // Any other error is reported when the file is used.
+        !fs::symlink_metadata(self.join(name))
+            .is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
     /// Reads the state, which a complete `init` must have written.
@@ -76,23 +80,52 @@ impl Directory {
             format: u32,
         }
 
+        if !self.has(STATE_FILE) {
+            return Ok(None);
+        }
         let path = self.join(STATE_FILE);
-        let bytes = match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(failed("read", &path))?,
-        };
+        let bytes = fs::read(&path).map_err(failed("read", &path))?;
 
         let corrupt = || format!("{path} is corrupt; restore it from a backup");
         let text = textfile::decode(&bytes).with_context(corrupt)?;
         let Version { format } = serde_json::from_str(&text).with_context(corrupt)?;
         ensure!(format == FORMAT, "{path} has format {format}; use a newer etcdutl");
-        serde_json::from_str(&text).map(Some).with_context(corrupt)
+        let state: State = serde_json::from_str(&text).with_context(corrupt)?;
+
+        // Lists from an older state would undo revocations, and miss the newer certificates.
+        let marker = self.join(GENERATION_FILE);
+        let newest = self.read(GENERATION_FILE)?.trim().parse().unwrap_or(0);
+        ensure!(
+            state.generation >= newest,
+            "{path} is older than the other files, so it lacks certificates or revocations; restore its \
+             newest copy. If there is none, delete {marker}, revoke again what you have revoked since, \
+             and replace the CAs with `etcdutl cert rotate-ca`"
+        );
+        Ok(Some(state))
+    }
+
+    /// Returns the text of a file, which is empty if the file is missing.
+    pub(super) fn read(&self, name: &str) -> Result<String> {
+        let path = self.join(name);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(failed("read", &path))?,
+        };
+        Ok(textfile::decode_commented(&bytes).with_context(|| format!("read {path}"))?.into_owned())
     }
 
     pub(super) fn save(&self, state: &State) -> Result<()> {
         let json = serde_json::to_string_pretty(state)? + "\n";
         let path = self.join(STATE_FILE);
-        replace(Path::new(&path), json.as_bytes(), Access::Owner).map_err(failed("write", &path))
+
+        // An operator may keep the keys on a safer disk, behind a link.
+        let target = fs::canonicalize(&path).unwrap_or_else(|_| path.clone().into());
+        replace(&target, json.as_bytes(), Access::Owner).map_err(failed("write", &path))?;
+
+        let marker = self.join(GENERATION_FILE);
+        let generation = format!("{}\n", state.generation);
+        replace(Path::new(&marker), generation.as_bytes(), Access::Everybody)
+            .map_err(failed("write", &marker))
     }
 
     /// Writes a holder's file, and creates the holder's directory if it is missing.

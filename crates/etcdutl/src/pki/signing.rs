@@ -10,7 +10,6 @@ use rcgen::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::Side;
 use super::state::Serial;
 
 /// Certificates and lists begin this much earlier, because the clock of another machine may be behind.
@@ -40,8 +39,7 @@ pub(super) struct Subject<'a> {
 }
 
 impl Authority {
-    pub(super) fn generate(side: Side, now: i64, not_after: i64) -> Result<Self> {
-        let name = format!("etcd {} CA {:08x}", side.name(), rand::random::<u32>());
+    pub(super) fn generate(name: String, now: i64, not_after: i64) -> Result<Self> {
         let mut params = authority_params(&name);
         params.serial_number = Some(serial_number(Serial::random()));
         set_validity(&mut params, now, not_after);

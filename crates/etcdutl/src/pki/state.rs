@@ -24,8 +24,8 @@ pub(crate) struct State {
     /// The CAs that sign.
     pub(crate) authorities: Authorities,
     pub(crate) rotation: Option<Rotation>,
-    /// The number of the newest revocation lists.
-    pub(super) list_number: u64,
+    /// Counts the changes. It is also the number of new revocation lists.
+    pub(super) generation: u64,
     /// By name. Empty only if `init` was interrupted.
     pub(crate) holders: BTreeMap<String, Holder>,
     pub(super) issued: Vec<Issued>,
@@ -91,17 +91,28 @@ impl State {
         ca_valid_seconds: i64,
         now: i64,
     ) -> Result<Self> {
+        let cluster_token = format!("{:032x}", rand::random::<u128>());
         Ok(Self {
             format: FORMAT,
-            cluster_token: format!("{:032x}", rand::random::<u128>()),
             install_dir,
             ca_valid_seconds,
-            authorities: Authorities::generate(ca_valid_seconds, now)?,
+            authorities: Authorities::generate(&cluster_token, ca_valid_seconds, now)?,
+            cluster_token,
             rotation: None,
-            list_number: 0,
+            generation: 0,
             holders: BTreeMap::new(),
             issued: Vec::new(),
         })
+    }
+
+    /// Creates CAs that can replace the current ones.
+    pub(crate) fn new_authorities(&self, now: i64) -> Result<Authorities> {
+        Authorities::generate(&self.cluster_token, self.ca_valid_seconds, now)
+    }
+
+    /// Whether a CA with this common name was created in this directory.
+    pub(super) fn owns_authority(&self, name: &str) -> bool {
+        Side::BOTH.iter().any(|side| name.starts_with(&name_prefix(&self.cluster_token, *side)))
     }
 
     /// Returns the holders that are not revoked.
@@ -124,8 +135,11 @@ impl State {
 }
 
 impl Authorities {
-    pub(crate) fn generate(valid_seconds: i64, now: i64) -> Result<Self> {
-        let generate = |side: Side| Authority::generate(side, now, now + valid_seconds);
+    fn generate(cluster_token: &str, valid_seconds: i64, now: i64) -> Result<Self> {
+        let generate = |side: Side| {
+            let name = format!("{}{:08x}", name_prefix(cluster_token, side), rand::random::<u32>());
+            Authority::generate(name, now, now + valid_seconds)
+        };
         Ok(Self { client: generate(Side::Client)?, peer: generate(Side::Peer)? })
     }
 
@@ -140,6 +154,10 @@ impl Authorities {
     pub(crate) fn not_after(&self) -> i64 {
         self.client.not_after
     }
+}
+
+fn name_prefix(cluster_token: &str, side: Side) -> String {
+    format!("etcd {} CA {cluster_token:.8}-", side.name())
 }
 
 impl Side {

@@ -86,6 +86,8 @@ fn bad_input_is_explained_and_writes_nothing() {
         ("renew pki alice gone", "is revoked"),
         ("renew pki ''", "no member or client"),
         ("revoke pki bob", "no member or client"),
+        ("revoke pki m1 --removed", "the only member"),
+        ("init new m1=127.0.0.1,lb m2=127.0.0.2,lb", "would both use"),
         ("rotate-ca pki", "rotate-ca pki add"),
         ("rotate-ca pki remove", "rotate-ca pki add"),
     ] {
@@ -121,9 +123,9 @@ fn an_interrupted_command_has_not_happened_and_can_run_again() {
     // A directory in the place of the temporary file stops a command after it has written m1's files.
     desk.ok("etcdutl cert init pki m1=a m2=b && etcdutl cert client pki alice");
     for command in ["renew pki", "revoke pki alice", "rotate-ca pki add", "rotate-ca pki switch"] {
-        let before = desk.ok("etcdutl cert list pki; mkdir pki/m2/.tmp");
+        let before = desk.ok("etcdutl cert list pki; mkdir pki/m2/.etcdutl-cert.tmp");
         assert!(desk.fails(&format!("etcdutl cert {command}")).contains("run this command again"));
-        assert_eq!(desk.ok("etcdutl cert list pki; rmdir pki/m2/.tmp"), before);
+        assert_eq!(desk.ok("etcdutl cert list pki; rmdir pki/m2/.etcdutl-cert.tmp"), before);
         desk.ok(&format!("etcdutl cert {command}"));
     }
 
@@ -162,7 +164,10 @@ fn list_fails_for_what_expires_and_renew_changes_only_identities() {
     let changed = after.lines().filter(|line| !before.contains(line));
     let mut changed = Vec::from_iter(changed.filter_map(|line| line.rsplit('/').next()));
     changed.sort_unstable();
-    assert_eq!(changed, ["authority.json", "peer-identity.pem", "server-identity.pem"]);
+    assert_eq!(
+        changed,
+        [".generation", "authority.json", "peer-identity.pem", "server-identity.pem"]
+    );
 }
 
 #[test]
@@ -183,4 +188,33 @@ fn odd_names_stay_text_and_revocation_outlasts_a_change_of_the_cas() {
     desk.fails(get_as_first);
     desk.ok("retry grep -i 'rejected connection.*revoked' log");
     desk.ok(r#"(. "./$pki/$name/env" && etcdctl get k) && test ! -e hit"#);
+}
+
+#[test]
+fn an_old_backup_is_refused_and_a_current_one_rebuilds_the_directory() {
+    let mut desk = Desk::new();
+    desk.ok("etcdutl cert init pki m1=a m2=b && etcdutl cert client pki eve && cp pki/authority.json old");
+    desk.ok("mkdir vault && mv pki/authority.json vault && ln -s ../vault/authority.json pki");
+    desk.ok(
+        "etcdutl cert revoke pki eve && etcdutl cert client pki eve && test -L pki/authority.json",
+    );
+
+    desk.ok("mkdir new && cp vault/authority.json new && etcdutl cert renew new");
+    assert_eq!(desk.ok("cd new && ls */ && cd .."), desk.ok("cd pki && ls */ && cd .."));
+
+    let error = desk.fails("cp old pki/authority.json && etcdutl cert renew pki");
+    assert!(error.contains("is older than the other files"), "{error}");
+}
+
+#[test]
+fn a_member_is_revoked_only_after_its_removal_and_added_cas_stay() {
+    let mut desk = Desk::new();
+    desk.ok("etcdutl cert init pki m1=a m2=b && etcdutl cert client pki alice");
+    assert!(desk.fails("etcdutl cert revoke pki m2").contains("--removed"));
+    desk.ok("etcdutl cert revoke pki m2 --removed && grep -x 'export ETCDCTL_ENDPOINTS=https://a:2379' pki/alice/env");
+
+    desk.ok("etcdutl cert init other m=c && cat other/m/ca.pem >> pki/m1/ca.pem");
+    desk.ok("for step in 'add --ca-valid 500d' switch remove; do etcdutl cert rotate-ca pki $step || return; done");
+    assert_eq!(desk.ok("cat pki/m1/ca.pem"), desk.ok("cat pki/alice/ca.pem other/m/ca.pem"));
+    assert!(desk.fails("etcdutl cert list pki --within 501d").contains("client CA"));
 }
