@@ -77,13 +77,14 @@ pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
     }
 }
 
-/// Whether a command line, which may be invalid, is meant for `diff`.
+/// Whether a command line, which may be invalid, is meant for `diff` or `auth diff`.
 fn is_diff(args: &[OsString]) -> bool {
     let is_command = |arg: &&OsString| {
         let name = std::slice::from_ref(*arg);
         v3::PROGRAM.known_names(name) + v2::PROGRAM.known_names(name) > 0
     };
-    global_flags::skip(args).iter().find(is_command).is_some_and(|name| name == "diff")
+    let mut names = global_flags::skip(args).iter().filter(is_command);
+    names.find(|name| *name != "auth").is_some_and(|name| name == "diff")
 }
 
 fn of_variable(value: &OsStr) -> Result<Option<Api>, Stop> {

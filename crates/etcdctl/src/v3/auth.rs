@@ -1,4 +1,4 @@
-//! `auth`: enables or disables auth.
+//! `auth`: enables or disables auth. The commands for access files are in `files::access`.
 //!
 //! Source:     Go's etcdctl.
 
@@ -9,10 +9,14 @@ use etch_client::etcdserverpb::{
     AuthUserGrantRoleRequest,
 };
 
+use super::files::access;
 use super::session::{self, BAD_ARGUMENTS, Session, failed};
 
-pub(crate) const COMMAND: Command =
-    Command::group("auth", "enable or disable authentication", &[ENABLE, DISABLE, STATUS]);
+pub(crate) const COMMAND: Command = Command::group(
+    "auth",
+    "enable or disable authentication, and manage access as a file",
+    &[ENABLE, DISABLE, STATUS, access::EXPORT, access::DIFF, access::APPLY, access::WHO],
+);
 
 /// Name of a user and of a role. Auth cannot be enabled without this user and role, because nobody
 /// could disable it again.

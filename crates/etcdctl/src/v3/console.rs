@@ -3,10 +3,7 @@
 //! Source:     docs/guides/console-access.md.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cli::{Call, Command, Flag, Kind, Stop, note, print};
 use config::console::{COLORS, Label};
 use etch_client::User;
@@ -53,7 +50,7 @@ fn run(call: &Call) -> Result<(), Stop> {
         let options = Options {
             is_read_only: flags.is("read-only"),
             label,
-            user: user_name(&session).unwrap_or_default(),
+            user: session.user_name().unwrap_or_default(),
             flags: connection_flags(&session),
             examine: |client| Box::pin(async move { examine(&client, Depth::Passive).await }),
         };
@@ -67,19 +64,6 @@ fn run(call: &Call) -> Result<(), Stop> {
         }
         Ok(())
     })
-}
-
-/// Returns the client's user name. Go's etcd has no method for querying it.
-fn user_name(session: &Session) -> Option<String> {
-    match session.client.user() {
-        Some(User::Password { name, .. }) => Some(name.clone()),
-        Some(User::Token(token)) => {
-            let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-            let claims: serde_json::Value = serde_json::from_slice(&claims).ok()?;
-            claims["username"].as_str().map(str::to_owned)
-        }
-        None => tls::common_name(Path::new(session.call.globals.text("cert")?)),
-    }
 }
 
 /// Returns the flags with which another command reaches the same cluster, without any secret.

@@ -5,8 +5,9 @@
 //! Source:     docs/guides/settings.md; decision 0081.
 //!
 //! Reading order: `export`; `source`, `store`, `compare` and `preview`, from which `diff` is built;
-//! then `safeguards` and `apply`, which writes with `v3` or `v2`.
+//! then `safeguards` and `apply`, which writes with `v3` or `v2`. `access` does the same for roles and users.
 
+pub(super) mod access;
 mod apply;
 mod compare;
 mod diff;

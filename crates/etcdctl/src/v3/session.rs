@@ -8,6 +8,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cli::{Call, Stop, TlsFlags, connection_hint, note};
 use etch_client::{Client, Config, Error, Fault, User};
 use etch_client::{HttpProxy, PasswordSource};
@@ -188,6 +190,19 @@ impl Session {
         let client = advice::with_outage_hints(&client, TlsFlags::V3);
         let client = client.with_time_limit(call.globals.time("command-timeout"));
         Ok(Self { client, format, call })
+    }
+
+    /// Returns the client's user name. Go's etcd has no method for querying it.
+    pub(super) fn user_name(&self) -> Option<String> {
+        match self.client.user() {
+            Some(User::Password { name, .. }) => Some(name.clone()),
+            Some(User::Token(token)) => {
+                let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+                let claims: serde_json::Value = serde_json::from_slice(&claims).ok()?;
+                claims["username"].as_str().map(str::to_owned)
+            }
+            None => tls::common_name(Path::new(self.call.globals.text("cert")?)),
+        }
     }
 
     /// Returns a client whose calls have no timeout.

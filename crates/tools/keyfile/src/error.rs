@@ -32,6 +32,9 @@ pub struct Error {
 /// Why a source cannot be read. Each message names a remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
+    /// An access file has something else here.
+    #[error("expected {0}")]
+    Expected(String),
     /// The file has another encoding, or is binary.
     #[error("the file is not UTF-8 or UTF-16 text; save it as UTF-8")]
     UnknownEncoding,

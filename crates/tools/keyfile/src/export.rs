@@ -17,7 +17,8 @@ const PLAIN_DIGITS_MAX: usize = 15;
 const KEYWORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
 /// YAML that is cut off is often still valid. So an export begins with a comment that announces
 /// its last line. Other readers ignore both.
-const OPENING: &str = "# etcdctl export: incomplete without the line \"# end of export\"";
+pub(crate) const OPENING: &str =
+    "# etcdctl export: incomplete without the line \"# end of export\"";
 pub(crate) const CLOSING: &str = "# end of export";
 /// Room for what ends a file.
 const END_MAX_BYTES: usize = CLOSING.len() + 1;
@@ -101,11 +102,7 @@ impl Export {
             let _ = writeln!(self.text, "{OPENING}");
         }
 
-        let mut name = one_line(name);
-        if name.len() > SIMPLE_NAME_MAX_BYTES {
-            name = format!("? {name}\n");
-        }
-
+        let name = yaml_name(name, "");
         let value = match str::from_utf8(value) {
             Ok(text) if suits_block(text) => block(text),
             Ok(text) => one_line(text),
@@ -128,8 +125,14 @@ pub(crate) fn check_complete(text: &str) -> Result<(), Error> {
     unmatched.map_or(Ok(()), |&line| Err(Problem::Unfinished.at(Position { line, column: 1 })))
 }
 
+/// Returns what precedes the colon in a map that has this indentation.
+pub(crate) fn yaml_name(name: &str, indentation: &str) -> String {
+    let name = one_line(name);
+    if name.len() > SIMPLE_NAME_MAX_BYTES { format!("? {name}\n{indentation}") } else { name }
+}
+
 /// Returns a YAML scalar with as little punctuation as is safe.
-fn one_line(text: &str) -> String {
+pub(crate) fn one_line(text: &str) -> String {
     if is_plain(text) {
         text.to_owned()
     } else if !text.is_empty() && text.chars().all(is_visible) {
@@ -182,7 +185,7 @@ fn block(text: &str) -> String {
 }
 
 /// Returns a string that is valid in both JSON and YAML.
-fn double_quoted(text: &str) -> String {
+pub(crate) fn double_quoted(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
     for character in text.chars() {

@@ -1,5 +1,5 @@
 //! Keys and values as files: writes YAML and JSON, and reads those, other tools' listings and
-//! directories.
+//! directories. Also the roles and users of auth as a file.
 //!
 //! Owns:       the formats of `etcdctl export`, `diff` and `apply`.
 //! Uses:       `yamltree` and `serde_json` for syntax; the file system, to read a directory.
@@ -10,7 +10,9 @@
 //!
 //! Reading order: `contents` (the result), `export`, `name`; then the stages of reading a file:
 //! `yamltree` or `json`, and `flatten` or `listing`; then `directory` with `links`;
-//! then `layers`.
+//! then `layers`; then `access`.
+
+pub mod access;
 
 mod contents;
 mod directory;
@@ -33,8 +35,10 @@ pub use links::Roots;
 pub use skipped::Skipped;
 pub use textfile::Position;
 
+use std::rc::Rc;
+
 use contents::Collector;
-use yamltree::{Content, Limits, Stream};
+use yamltree::{Content, Limits, Node, Stream};
 
 /// Maximum size of a file in bytes, and of its names and values with all aliases expanded.
 pub const BYTES_MAX: usize = 1 << 30;
@@ -60,6 +64,26 @@ pub enum Format {
 /// # Errors
 /// The first problem in the file, with its position.
 pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result<Contents, Error> {
+    let document = &document(bytes, format)?;
+    let mut collector = Collector::new(naming);
+    match &document.content {
+        Content::List(entries) => listing::add_consul(entries, &mut collector)?,
+        Content::Map(_) if listing::is_range_response(document) => {
+            listing::add_range_response(document, &mut collector)?;
+        }
+        Content::Map(_) if listing::is_v2(document) => {
+            return Err(Problem::V2Listing.at(document.position));
+        }
+        Content::Map(_) => flatten::add_fields(document, &mut collector)?,
+        Content::Null | Content::Text(_) | Content::Binary(_) => {
+            return Err(Problem::NoObject.at(document.position));
+        }
+    }
+    collector.finish()
+}
+
+/// Reads the only document of a file.
+fn document(bytes: &[u8], format: Option<Format>) -> Result<Rc<Node>, Error> {
     if bytes.len() > BYTES_MAX {
         return Err(Problem::TooLarge.into());
     }
@@ -80,26 +104,10 @@ pub fn parse(bytes: &[u8], format: Option<Format>, naming: Naming<'_>) -> Result
         error.map_or(Ok(documents), Err)?
     };
 
-    let document = match &documents[..] {
-        [only] => only,
+    match &documents[..] {
+        [only] => Ok(Rc::clone(only)),
         // A failed command before a pipe or a redirection leaves such a file.
-        [] => return Err(Problem::NoDocument.into()),
-        [_, second, ..] => return Err(Problem::SeveralDocuments.at(second.position)),
-    };
-
-    let mut collector = Collector::new(naming);
-    match &document.content {
-        Content::List(entries) => listing::add_consul(entries, &mut collector)?,
-        Content::Map(_) if listing::is_range_response(document) => {
-            listing::add_range_response(document, &mut collector)?;
-        }
-        Content::Map(_) if listing::is_v2(document) => {
-            return Err(Problem::V2Listing.at(document.position));
-        }
-        Content::Map(_) => flatten::add_fields(document, &mut collector)?,
-        Content::Null | Content::Text(_) | Content::Binary(_) => {
-            return Err(Problem::NoObject.at(document.position));
-        }
+        [] => Err(Problem::NoDocument.into()),
+        [_, second, ..] => Err(Problem::SeveralDocuments.at(second.position)),
     }
-    collector.finish()
 }

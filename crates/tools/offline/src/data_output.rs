@@ -5,7 +5,7 @@ use cli::{Call, Data};
 /// The last words of the commands that change nothing. The notes of other commands must always be
 /// shown, because they say what was changed, and how to undo it.
 const READERS: &str =
-    "diff doctor du export get hashkv health history list status timetolive top watch";
+    "diff doctor du export get hashkv health history list status timetolive top watch who";
 
 /// Keeps progress and notes out of the output of a command, if that output is data.
 pub fn protect_data(call: &Call) {

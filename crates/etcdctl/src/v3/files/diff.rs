@@ -10,7 +10,7 @@ use crate::v3::consent::{HIDE_VALUES, SHOW_VALUES};
 use crate::v3::session::{BAD_CONNECTION, Session};
 
 /// The exit code if there are differences, as for `diff(1)`.
-const DIFFERENT: i32 = 1;
+pub(super) const DIFFERENT: i32 = 1;
 
 const FLAGS: &[Flag] = &[
     Flag::new(&["ignore-extra"], Kind::Switch, "ignore keys that the source does not have"),

@@ -69,7 +69,7 @@ fn run(call: &Call) -> Result<(), Stop> {
     })
 }
 
-fn format(session: &Session) -> Result<Format, Stop> {
+pub(super) fn format(session: &Session) -> Result<Format, Stop> {
     match session.format.kind {
         show::Kind::Simple | show::Kind::Yaml => Ok(Format::Yaml),
         show::Kind::Json => Ok(Format::Json),

@@ -213,20 +213,27 @@ fn read_one(
 }
 
 fn read_file(path: &Path, naming: Naming<'_>) -> Result<Contents, keyfile::Error> {
+    let bytes = read_bytes(path)?;
+    ElapsedTime::show("parsing").during(keyfile::parse(&bytes, format_of(path), naming))
+}
+
+/// Reads a file, or standard input.
+pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, keyfile::Error> {
     let file = if path == Path::new(STANDARD_INPUT) {
         io::stdin().as_fd().try_clone_to_owned().map(File::from)
     } else {
         File::open(path)
     };
-    let bytes = read_limited(&file.map_err(Problem::Io)?)?;
+    Ok(read_limited(&file.map_err(Problem::Io)?)?)
+}
 
-    let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
-    let format = match extension.to_str() {
-        Some("json") => Some(Format::Json),
-        Some("yaml" | "yml") => Some(Format::Yaml),
+/// Returns the format that a file's extension names.
+pub(super) fn format_of(path: &Path) -> Option<Format> {
+    match path.extension()?.to_ascii_lowercase().to_str()? {
+        "json" => Some(Format::Json),
+        "yaml" | "yml" => Some(Format::Yaml),
         _ => None,
-    };
-    ElapsedTime::show("parsing").during(keyfile::parse(&bytes, format, naming))
+    }
 }
 
 /// Reads to the end, or until there is enough for the parser to reject the input.
@@ -247,7 +254,7 @@ fn read_limited(file: &File) -> Result<Vec<u8>, Problem> {
     Ok(bytes)
 }
 
-fn failed(path: &Path, error: &keyfile::Error) -> Stop {
+pub(super) fn failed(path: &Path, error: &keyfile::Error) -> Stop {
     match &error.problem {
         Problem::Io(cause) => invalid(path, &error.location, io_text(cause)),
         problem => invalid(path, &error.location, problem),

@@ -1,6 +1,7 @@
 //! Users, roles, passwords and tokens.
 
 mod access;
+mod access_files;
 pub(crate) mod access_matrix;
 mod client_logins;
 mod key_permissions;
