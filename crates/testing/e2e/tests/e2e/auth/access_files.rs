@@ -37,7 +37,7 @@ impl Site {
 
     #[track_caller]
     fn apply(&self, file: &str) {
-        self.run("apply - --prune --yes --allow-unrelated", file).success();
+        let _ = self.run("apply - --prune --yes --allow-unrelated", file).success();
     }
 
     /// Gives a user that `apply` has created a known password, and logs in.
@@ -75,7 +75,7 @@ fn check_round_trips(other: Program) {
     for seed in 0..6 {
         let file = random_file(&mut StdRng::seed_from_u64(seed));
         first.apply(&file);
-        first.run("diff -", &file).success();
+        let _ = first.run("diff -", &file).success();
 
         let format = ["export", "export -w json"][usize::from(seed % 2 == 0)];
         let exported = first.run(format, "").success();
@@ -132,7 +132,7 @@ fn a_reader_is_not_interrupted_while_its_access_changes_form() {
         });
         for file in files.iter().cycle().take(9) {
             site.apply(file);
-            site.run("diff -", file).success();
+            let _ = site.run("diff -", file).success();
         }
     });
 }
