@@ -145,8 +145,8 @@ pub enum ToApply {
     /// A database commit has taken over the applied rows that were waiting in memory (the
     /// *overlay*). If applying was paused because too many rows were waiting, it can continue.
     RoomMade,
-    /// The `Snapshots` step begins to write its copy of the v2 tree as JSON.
-    TreeHeld,
+    /// The `Snapshots` step begins to write its copy of the v2 tree, which has this v2 index, as JSON.
+    TreeHeld(u64),
     /// The `Snapshots` step has dropped its copy of the v2 tree.
     TreeReleased,
     /// A snapshot has finished, with this index and this size of the v2 tree in bytes.

@@ -214,10 +214,9 @@ impl Options {
         self.store.total_bytes / 16
     }
 
-    /// Returns the memory for the log's entries at a start, and for the v2 values that are replaced
-    /// while a snapshot still needs them. That is about a 14th of the memory limit.
+    /// Returns the memory for the log's entries at a start, which is about a 14th of the memory limit.
     #[must_use]
-    pub fn transient_bytes(&self) -> usize {
+    pub fn replay_memory_bytes(&self) -> usize {
         self.store.total_bytes / 8
     }
 

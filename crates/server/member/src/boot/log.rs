@@ -87,7 +87,7 @@ fn open_at_newest_file(options: &Options, snaps: &SnapStore) -> Result<Option<Op
 fn open_at(options: &Options, snapshot: Option<Snapshot>) -> Result<OpenLog, WalError> {
     let disk = Arc::clone(&options.disk);
     let start = start_of(snapshot.as_ref());
-    let memory_bytes = options.transient_bytes();
+    let memory_bytes = options.replay_memory_bytes();
     let (wal, replay) =
         Wal::open_within(disk, &options.paths.wal, start, wal_options(options), memory_bytes)?;
     if replay.repaired {

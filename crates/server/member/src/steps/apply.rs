@@ -7,6 +7,7 @@
 
 mod commits;
 mod delete_events;
+mod held_tree;
 mod install;
 mod large_delete;
 mod results;
@@ -62,8 +63,8 @@ pub struct Apply {
     /// The unpublished revisions of large deletes whose events were too many to keep.
     dropped_events: Vec<Revision>,
     snapshots: SnapshotTrigger,
-    /// While a snapshot holds a copy of the v2 tree: the size of the v2 events since then.
-    diverged_v2_bytes: Option<usize>,
+    /// Set while a snapshot writes the v2 tree as JSON.
+    held_tree: Option<held_tree::HeldTree>,
     /// Counts the installed snapshots. Each compaction job carries the count from when it was
     /// created, so that a job for a database that a snapshot has since replaced can be skipped.
     generation: Generation,
@@ -104,9 +105,12 @@ impl Step for Apply {
                 self.snapshots.ended(index, bytes);
                 self.shared.owes_snapshot.store(self.snapshots.is_demanded(), Ordering::Relaxed);
             }
-            (ToApply::TreeHeld, _) => self.diverged_v2_bytes = Some(0),
+            (ToApply::TreeHeld(index), _) => {
+                let key_bytes = self.shared.state.read().machine.key_bytes();
+                self.held_tree = Some(held_tree::HeldTree::new(index, key_bytes));
+            }
             (ToApply::TreeReleased, _) => {
-                self.diverged_v2_bytes = None;
+                self.held_tree = None;
                 self.receive(ToApply::RoomMade);
             }
             (ToApply::RoomMade, Some(Waiting::Room)) => self.waiting = None,
@@ -200,7 +204,7 @@ impl Apply {
                 shared.tuning.memory.replayed_bytes(),
                 snapshot_index,
             ),
-            diverged_v2_bytes: None,
+            held_tree: None,
             generation: Generation::default(),
             v2_watchers: V2Watchers::new(leave, shared.closing.subscribe(), &shared.tuning.memory),
             reported: LogIndex(0),
@@ -225,9 +229,9 @@ impl Apply {
                 self.waiting = Some(Waiting::Room);
                 host.send(Message::Flush(ToFlush::Hurry));
             }
-            // A snapshot's copy of the v2 tree keeps each value that is replaced meanwhile. Fast
-            // writers could so double the tree.
-            ApplyJob::Entries(..) if self.has_v2_tree_diverged() => {
+            // This wait can take seconds, and delays all clients. So it begins only when a snapshot's
+            // copy of the v2 tree has used up the memory for keys, and the member would be killed.
+            ApplyJob::Entries(..) if self.is_held_tree_too_large() => {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);
             }
@@ -257,8 +261,8 @@ impl Apply {
         Ok(())
     }
 
-    fn has_v2_tree_diverged(&self) -> bool {
-        self.diverged_v2_bytes.is_some_and(|bytes| bytes > self.shared.options.transient_bytes())
+    fn is_held_tree_too_large(&self) -> bool {
+        self.held_tree.as_ref().is_some_and(|held| held.exceeds(self.settings.store.total_bytes))
     }
 
     /// Applies one configuration change or one chunk of normal entries from the front of

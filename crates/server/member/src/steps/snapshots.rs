@@ -155,7 +155,7 @@ fn raft_snapshot(frozen: Frozen, options: &Options, host: &dyn Host) -> Result<S
     let Frozen { v2, conf_state, index, term, .. } = frozen;
 
     // This copy of the tree keeps the values that `Apply` replaces, so `Apply` must know of it.
-    host.send(Message::Apply(ToApply::TreeHeld));
+    host.send(Message::Apply(ToApply::TreeHeld(v2.index())));
     let json = tree_json(&v2, options);
     drop(v2);
     host.send(Message::Apply(ToApply::TreeReleased));

@@ -64,8 +64,8 @@ impl Apply {
                 self.shared.logins.notify();
             }
 
-            if let Some(bytes) = &mut self.diverged_v2_bytes {
-                *bytes += applied.v2_events.iter().map(|event| event.text_bytes()).sum::<usize>();
+            if let Some(held) = &mut self.held_tree {
+                applied.v2_events.iter().for_each(|event| held.count(event));
             }
 
             self.v2_watchers.notify(applied.v2_events.into_iter().zip(&applied.v2_removed));

@@ -9,6 +9,8 @@ const LOG_PARTS: u64 = 8;
 /// last `.snap` file before its size makes the next snapshot due. [`LOG_PARTS`] and `log_bytes_max`
 /// set the lower and upper limits for that growth.
 const LOG_PER_TREE: u64 = 4;
+/// The memory that an entry takes at a start, apart from its data.
+const ENTRY_BYTES: u64 = 200;
 
 /// Decides when to take the next raft snapshot, based on how much the log has grown since the last
 /// snapshot.
@@ -52,7 +54,10 @@ impl SnapshotTrigger {
         let most = self.log_bytes_max;
         let is_large = self.grown_bytes > (LOG_PER_TREE * self.last_bytes).clamp(least, most);
 
-        let begins = (is_due || is_large || self.is_demanded) && !self.is_running;
+        // Tiny entries take several times their size in memory.
+        let is_long = since.saturating_mul(ENTRY_BYTES) > most;
+
+        let begins = (is_due || is_large || is_long || self.is_demanded) && !self.is_running;
         if begins {
             self.is_running = true;
             self.is_demanded = false;
@@ -119,6 +124,12 @@ mod tests {
             assert!(!trigger.begin(LogIndex(3), 100 + due_after));
             assert!(trigger.begin(LogIndex(4), 101 + due_after));
         }
+    }
+
+    #[test]
+    fn many_tiny_entries_make_a_snapshot_due_whatever_the_count_is() {
+        let mut trigger = SnapshotTrigger::new(u64::MAX, 8_000, LogIndex(0));
+        assert!(!trigger.begin(LogIndex(40), 0) && trigger.begin(LogIndex(41), 0));
     }
 
     #[test]
