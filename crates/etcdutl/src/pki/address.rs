@@ -59,8 +59,9 @@ impl Address {
     pub(super) fn certified_hosts(&self) -> Vec<String> {
         // A member checks the address from which a peer connects. On one machine, that is 127.0.0.1,
         // whichever loopback address the peer listens on.
-        let loopback = Host::Ip(Ipv4Addr::LOCALHOST.into());
-        let added = Some(&loopback).filter(|loopback| !self.hosts.contains(loopback));
+        // The name is for libraries that cannot verify an address.
+        let loopback = [Host::Ip(Ipv4Addr::LOCALHOST.into()), Host::Name("localhost".to_owned())];
+        let added = loopback.iter().filter(|host| !self.hosts.contains(host));
 
         let text = |host: &Host| match host {
             Host::Ip(ip) => ip.to_string(),

@@ -65,6 +65,9 @@ pub(super) fn config(
         let _ = writeln!(text, "{key}: {}", yaml_string(value));
     }
 
+    // With a configuration file, Go's etcd 3.4 has no JSON gateway by default.
+    text += "enable-grpc-gateway: true\n";
+
     for side in Side::BOTH {
         let identity = path(identity_file(&state.holders[name], side));
         let (ca, list, side) = (path(ca_file(side)), path(list_file(side)), side.name());

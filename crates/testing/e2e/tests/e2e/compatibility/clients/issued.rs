@@ -14,7 +14,8 @@ client.put("python", "v")"#;
 const NODE: &str = r#"const read = (name) => require("node:fs").readFileSync(name);
 const identity = read("identity.pem");
 const credentials = { rootCertificate: read("ca.pem"), certChain: identity, privateKey: identity };
-const client = new (require("etcd3").Etcd3)({ hosts: process.argv[1], credentials });
+const grpcOptions = { "grpc.ssl_target_name_override": "localhost" };
+const client = new (require("etcd3").Etcd3)({ hosts: process.argv[1], credentials, grpcOptions });
 client.put("node").value("v").then(() => client.close());"#;
 
 #[test]
@@ -64,7 +65,7 @@ fn gos_member_reads_the_revocation_list_from_its_flag() {
     let (host, server) = (addresses.claim(), Program::GoEtcd37.path());
     desk.ok(&format!("etcdutl cert init pki go={host} && etcdutl cert client pki alice && etcdutl cert client pki bob"));
     desk.ok(&format!(
-        "{} --listen-client-urls https://{host}:2379 --advertise-client-urls https://{host}:2379 \
+        "{} --data-dir data --listen-client-urls https://{host}:2379 --advertise-client-urls https://{host}:2379 \
          --listen-peer-urls http://{host}:2380 --cert-file pki/go/server-identity.pem \
          --key-file pki/go/server-identity.pem --trusted-ca-file pki/go/ca.pem \
          --client-crl-file pki/go/client.crl 2> log &",
