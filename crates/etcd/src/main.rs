@@ -119,7 +119,8 @@ fn serve(sink: &Sink, args: &[OsString], config: Config, notes: &[Note], format:
     log(sink, level, line!(), "starting an etcd server", &settings);
     let audit = || {
         let path = config.flags.audit_log.as_deref();
-        path.map(|path| logging::AuditLog::open(path).map(Arc::new)).transpose()
+        path.map(|path| logging::AuditLog::open(path, config.flags.audit_log_reads).map(Arc::new))
+            .transpose()
     };
     let (owner, audit) = match look_into_data_dir(sink, &config).and_then(|it| Ok((it, audit()?))) {
         Ok(opened) => opened,

@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime};
 
 use config::observability::LogRotation;
 use serde_json::{Map, Value, json};
-use startup::{Audit, Audited, KeySubject, Subjects};
+use startup::{Audit, Audited, Branches, KeySubject, Operation, Subjects};
 
 use super::output::Output;
 use super::{FLUSH_LIMIT, rotation, timestamp};
@@ -22,37 +22,57 @@ const ROTATION: LogRotation = LogRotation {
 const KEYS_MAX: usize = 512;
 const TEXT_MAX_BYTES: usize = 1_024;
 
-pub(crate) struct AuditLog(Output);
+pub(crate) struct AuditLog {
+    output: Output,
+    /// `--audit-log-reads`.
+    has_reads: bool,
+}
 
 impl AuditLog {
     /// Opens the file for appending. Only its owner may read a new one.
     ///
     /// # Errors
     /// A message with the name of the file.
-    pub(crate) fn open(path: &Path) -> Result<Self, String> {
+    pub(crate) fn open(path: &Path, has_reads: bool) -> Result<Self, String> {
         let missing = |count: u64| {
             format!("{}\n", json!({"time": timestamp::utc(SystemTime::now()), "missing": count}))
         };
         let output = rotation::open(path, Some(ROTATION))
             .and_then(|file| Output::start(file, Box::new(missing)));
         output
-            .map(Self)
+            .map(|output| Self { output, has_reads })
             .map_err(|error| format!("couldn't open --audit-log {:?}: {error}", path.display()))
     }
 
     /// Waits for a short time until all lines are written.
     pub(crate) fn flush(&self) {
-        self.0.flush(Instant::now() + FLUSH_LIMIT);
+        self.output.flush(Instant::now() + FLUSH_LIMIT);
     }
 }
 
 impl Audit for AuditLog {
-    fn record(&self, &Audited { author, method, subjects, error }: &Audited<'_>) {
-        let Subjects { keys, user, role, lease, member, peer_urls, revision } = subjects;
+    fn record(&self, &Audited { author, method, subjects, error, is_read }: &Audited<'_>) {
+        // A read that failed may be somebody's attempt at keys that are not theirs.
+        if is_read && error.is_none() && !self.has_reads {
+            return;
+        }
+
+        let Subjects { keys, user, role, lease, member, peer_urls, revision, choices, branches } =
+            subjects;
         let key = |(key, end): &KeySubject| match [text(key), text(end)] {
             [key, end] if end.is_empty() => json!(key),
             range => json!(range),
         };
+        let operation = |(operation, keys): &(Operation, KeySubject)| match operation {
+            Operation::Get => json!({"get": key(keys)}),
+            Operation::Put => json!({"put": key(keys)}),
+            Operation::Delete => json!({"delete": key(keys)}),
+        };
+        let branch = |of: fn(&Branches) -> &Vec<(Operation, KeySubject)>| {
+            let operations = branches.as_ref().map(of).filter(|it| !it.is_empty())?;
+            Some(operations.iter().take(KEYS_MAX).map(operation).collect())
+        };
+
         let name = if author.is_certificate { "certificate" } else { "user" };
         let fields = [
             ("time", Some(json!(timestamp::utc(SystemTime::now())))),
@@ -71,17 +91,21 @@ impl Audit for AuditLog {
                     .then(|| peer_urls.iter().take(KEYS_MAX).map(|it| text(it)).collect()),
             ),
             ("revision", revision.map(Value::from)),
+            ("success", branch(|it| &it.success)),
+            ("failure", branch(|it| &it.failure)),
+            ("succeeded", branches.as_ref().and_then(|it| it.succeeded).map(Value::from)),
             ("error", error.map(|error| json!(text(error.as_bytes())))),
         ];
         let line: Map<_, _> = fields
             .into_iter()
+            .chain(choices.iter().map(|(name, value)| (*name, Some(json!(value)))))
             .filter_map(|(name, value)| Some((name.to_owned(), value?)))
             .collect();
-        self.0.push(&format!("{}\n", Value::from(line)).into());
+        self.output.push(&format!("{}\n", Value::from(line)).into());
     }
 
     fn missed(&self) -> u64 {
-        self.0.missed()
+        self.output.missed()
     }
 }
 

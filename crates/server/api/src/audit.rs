@@ -2,10 +2,46 @@
 
 use proto::stamp::Author;
 
-use crate::subjects::Subjects;
+use crate::subjects::{Branches, Subjects};
 
 /// The outcome of a request that was abandoned before it got a response. It may have taken effect.
 pub const NO_RESPONSE: &str = "ended without an answer";
+
+/// The methods that only read keys or the cluster's state. Any other one stays in a log without reads.
+/// That includes `Snapshot`, which takes every secret at once.
+const READS: [&str; 26] = [
+    "Range",
+    "RangeStream",
+    "Watch",
+    "LeaseTimeToLive",
+    "LeaseLeases",
+    "Leader",
+    "Observe",
+    "MemberList",
+    "Status",
+    "AuthStatus",
+    "Search",
+    "Session",
+    "Children",
+    "Find",
+    "Summary",
+    "History",
+    "Decode",
+    "Permitted",
+    "Leases",
+    "Locks",
+    "Members",
+    "Samples",
+    "Events",
+    "Changes",
+    "Moment",
+    "Check",
+];
+
+/// Whether a call of this method, with these subjects, only reads.
+pub(crate) fn is_read(method: &str, subjects: &Subjects) -> bool {
+    READS.contains(&method) || subjects.branches.as_ref().is_some_and(Branches::is_read_only)
+}
 
 /// An audit record: a finished request, or the start of a stream or watcher.
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +54,8 @@ pub struct Audited<'a> {
     pub subjects: &'a Subjects,
     /// Why it failed.
     pub error: Option<&'a str>,
+    /// Whether it only reads.
+    pub is_read: bool,
 }
 
 /// Where requests are recorded.
@@ -27,4 +65,14 @@ pub trait Audit: Send + Sync {
 
     /// Returns the number of records that could not be written.
     fn missed(&self) -> u64;
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_listed_read_is_a_method() {
+        for name in super::READS {
+            assert!(crate::METHODS.iter().any(|method| method.name == name), "{name}");
+        }
+    }
 }

@@ -9,11 +9,11 @@ use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
 use proto::stamp::{Author, Cause};
 use runtime::access::{self, Checks, User, Verdict};
-use runtime::{Handle, ProposeReply};
+use runtime::{Handle, ProposeReply, Trail};
 use shares::{Demand, Grant, Resource};
 use types::{EtcdError, Revision};
 
-use crate::audit::Audited;
+use crate::audit::{self, Audited};
 use crate::dispatch::Api;
 use crate::error::Error;
 use crate::services::login;
@@ -96,15 +96,12 @@ impl Caller {
 #[derive(Clone, Copy)]
 pub(crate) struct Parties<'a>(&'a Api, &'a Caller, Option<&'a User>);
 
-impl access::Context for Parties<'_> {
-    fn auth_revision(self) -> Option<u64> {
-        self.0.handle.auth_revision()
-    }
-
-    fn identify(self, revision: u64) -> Result<Option<User>, EtcdError> {
+impl Parties<'_> {
+    /// Returns the user whom the password, the token or the certificate identifies.
+    fn user(self, revision: u64) -> Result<Option<User>, EtcdError> {
         let Self(api, caller, by_password) = self;
         if let Some(user) = by_password {
-            let password = self.password(&user.name).filter(|it| it.since <= user.revision);
+            let password = api.handle.password(&user.name).filter(|it| it.since <= user.revision);
             return password
                 .map(|_| Some(User { revision, ..user.clone() }))
                 .ok_or(EtcdError::AuthFailed);
@@ -120,6 +117,16 @@ impl access::Context for Parties<'_> {
             .filter(|_| !caller.is_relayed)
             .and_then(|names| names.first());
         Ok(name.map(|name| User { name: name.as_str().into(), revision }))
+    }
+}
+
+impl access::Context for Parties<'_> {
+    fn auth_revision(self) -> Option<u64> {
+        self.0.handle.auth_revision()
+    }
+
+    fn identify(self, revision: u64) -> Result<Option<User>, EtcdError> {
+        Ok(self.user(revision)?.inspect(|user| Trail::note_user(&user.name)))
     }
 
     fn password(self, name: &str) -> Option<access::Password> {
@@ -231,6 +238,13 @@ impl Call {
         Ok(())
     }
 
+    /// Tells the audit log, if that is on, which branch of a transaction has run.
+    pub(crate) fn note_branch(&mut self, succeeded: bool) {
+        if let Some(branches) = self.subjects.as_mut().and_then(|it| it.branches.as_mut()) {
+            branches.succeeded = Some(succeeded);
+        }
+    }
+
     /// Records one request of a stream in the audit log, if that is on.
     pub(crate) fn audit_request(
         &self,
@@ -242,7 +256,8 @@ impl Call {
         let row = METHODS.iter().find(|row| row.name == method).expect("the method has a row");
         let subjects = &Subjects::of(row.subjects, &request.encode_to_vec().into());
         let error = verdict.err().map(EtcdError::text);
-        audit.record(&Audited { author: self.author(), method, subjects, error });
+        let is_read = audit::is_read(method, subjects);
+        audit.record(&Audited { author: self.author(), method, subjects, error, is_read });
     }
 
     /// Identifies the user of a watch or keep-alive stream.

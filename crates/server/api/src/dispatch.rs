@@ -8,11 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use methods::Shape;
-use runtime::{Handle, Trail};
+use runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 use types::{EtcdError, limits};
 
-use crate::audit::{Audit, Audited, NO_RESPONSE};
+use crate::audit::{self, Audit, Audited, NO_RESPONSE};
 use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
 use crate::interruption::interrupted;
@@ -23,7 +23,7 @@ use crate::services::browse::Browsing;
 use crate::services::load::{Load, count_call, count_messages, load_counter};
 use crate::services::snapshot::SnapshotSlots;
 use crate::shared_roots::RootFromFile;
-use crate::subjects::{Subject, Subjects};
+use crate::subjects::{Subject, Subjects, note_in_trail};
 use crate::tokens::TokenIssuer;
 use crate::v2_admission::require_highest_root;
 
@@ -94,7 +94,8 @@ impl Drop for PendingCall {
             _ => {}
         }
         let (author, error) = (call.author(), error.as_deref());
-        audit.record(&Audited { author, method: method.name, subjects: &subjects, error });
+        let is_read = audit::is_read(method.name, &subjects);
+        audit.record(&Audited { author, method: method.name, subjects: &subjects, error, is_read });
     }
 }
 
@@ -217,7 +218,7 @@ impl PendingCall {
         let access = if login.is_ok() { access } else { Access::Anyone };
         let batches = match method.handler {
             Handler::Unary(handler) | Handler::Waiting(handler) => {
-                Trail::note_request(request.len());
+                note_in_trail(method, &request);
                 // A large request keeps its share of the memory for as long as it exists.
                 let is_large = request.len() > limits::REQUEST_SMALL_BYTES;
                 let kept = (is_large || call.api.load.is_on()).then(|| request.clone());

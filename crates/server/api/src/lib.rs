@@ -42,7 +42,7 @@ pub use method::Method;
 pub use methods::Shape;
 pub use services::browse::{InstanceCounts, SAMPLE_INTERVAL, instance_counts};
 pub use services::load::{Load, Traffic};
-pub use subjects::{KeySubject, Subjects};
+pub use subjects::{Branches, KeySubject, Operation, Subjects, keys_in};
 pub use table::METHODS;
 pub use tokens::{JwtIssuer, TokenIssuer};
 pub use v2_admission::{V2Action, V2Admission};

@@ -1,13 +1,20 @@
-//! Finds what an encoded request is about, for the audit log and for `top`.
+//! Finds what an encoded request is about, for the audit log, slow requests and `top`.
 //!
 //! Never:      returns a value or a password.
 
 use bytes::Bytes;
 use prost::Message as _;
 use prost::encoding::{self, DecodeContext, WireType};
-use proto::etcdserverpb::TxnRequest;
 use proto::etcdserverpb::request_op::Request;
-use types::{LeaseId, NodeId};
+use proto::etcdserverpb::{RequestOp, TxnRequest};
+use runtime::{Sample, Trail};
+use types::{LeaseId, NodeId, limits};
+
+use crate::method::Method;
+
+/// The number of keys that the warning about a slow request names, and the bytes of each.
+const LOGGED_KEYS_MAX: usize = 4;
+const LOGGED_KEY_BYTES_MAX: usize = 256;
 
 /// A key and its range end. The range end is empty for a single key or a name.
 pub type KeySubject = (Bytes, Bytes);
@@ -29,6 +36,39 @@ pub struct Subjects {
     pub peer_urls: Vec<Bytes>,
     /// The revision that it compacts.
     pub revision: Option<i64>,
+    /// The names and values of the fields that choose what it does, such as a permission's type.
+    pub choices: Vec<(&'static str, &'static str)>,
+    /// What it does if it is a transaction.
+    pub branches: Option<Branches>,
+}
+
+/// The operations of a transaction. Those of a nested transaction are listed with both its branches.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Branches {
+    /// The operations that run if the comparisons hold.
+    pub success: Vec<(Operation, KeySubject)>,
+    /// The operations that run otherwise.
+    pub failure: Vec<(Operation, KeySubject)>,
+    /// Whether the comparisons held; `None` unless the transaction has completed.
+    pub succeeded: Option<bool>,
+}
+
+/// What a transaction does with a key or a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// Reads, also as the `prev_kv` of a write.
+    Get,
+    /// Writes.
+    Put,
+    /// Deletes.
+    Delete,
+}
+
+impl Branches {
+    /// Whether neither branch writes.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.success.iter().chain(&self.failure).all(|(operation, _)| *operation == Operation::Get)
+    }
 }
 
 /// Where a method's request has a subject. Each number is that of a protobuf field.
@@ -53,9 +93,20 @@ pub(crate) enum Subject {
     Member(u32),
     PeerUrls(u32),
     Revision(u32),
+    /// An enum, with its name in the audit log and the names of its values.
+    Choice(u32, &'static str, &'static [&'static str]),
     /// Subjects within a nested message.
     In(u32, &'static [Self]),
 }
+
+/// The enums of the method table.
+pub(crate) const PERMISSION: Subject =
+    Subject::Choice(1, "permission", &["read", "write", "readwrite"]);
+pub(crate) const ALARM_ACTION: Subject =
+    Subject::Choice(1, "action", &["get", "activate", "deactivate"]);
+pub(crate) const ALARM_TYPE: Subject = Subject::Choice(3, "alarm", &["none", "nospace", "corrupt"]);
+pub(crate) const DOWNGRADE_ACTION: Subject =
+    Subject::Choice(1, "action", &["validate", "enable", "cancel"]);
 
 impl Subjects {
     /// Reads a request, up to its first malformed field.
@@ -84,7 +135,8 @@ impl Subjects {
                 Subject::Range(tag) => self.keys.push((text(tag), text(tag + 1))),
                 Subject::Prefix(tag) => self.keys.push(below(text(tag))),
                 Subject::Txn => {
-                    self.add_txn(TxnRequest::decode(request.clone()).unwrap_or_default())
+                    let txn = TxnRequest::decode(request.clone()).unwrap_or_default();
+                    self.branches = Some(self.add_txn(txn));
                 }
                 Subject::User(tag) => self.user = Some(text(tag)),
                 Subject::Role(tag) => self.role = Some(text(tag)),
@@ -92,6 +144,10 @@ impl Subjects {
                 Subject::Member(tag) => self.member = number(tag).map(NodeId),
                 Subject::PeerUrls(tag) => self.peer_urls = texts(tag).collect(),
                 Subject::Revision(tag) => self.revision = number(tag).map(u64::cast_signed),
+                Subject::Choice(tag, name, values) => {
+                    let position = usize::try_from(number(tag).unwrap_or(0)).unwrap_or(usize::MAX);
+                    self.choices.push((name, values.get(position).unwrap_or(&"unknown")));
+                }
                 Subject::In(tag, inner) if texts(tag).next().is_some() => {
                     self.add(inner, &texts(tag).flatten().collect());
                 }
@@ -104,22 +160,70 @@ impl Subjects {
     }
 
     /// The decoder limits the nesting depth of transactions.
-    fn add_txn(&mut self, txn: TxnRequest) {
+    fn add_txn(&mut self, txn: TxnRequest) -> Branches {
         self.keys.extend(txn.compare.into_iter().map(|it| (it.key, it.range_end)));
-        for request in txn.success.into_iter().chain(txn.failure).filter_map(|it| it.request) {
-            match request {
-                Request::RequestRange(range) => self.keys.push((range.key, range.range_end)),
+        let [success, failure] = [txn.success, txn.failure].map(|branch| self.add_branch(branch));
+        Branches { success, failure, succeeded: None }
+    }
+
+    fn add_branch(&mut self, branch: Vec<RequestOp>) -> Vec<(Operation, KeySubject)> {
+        let mut operations = Vec::new();
+        for request in branch.into_iter().filter_map(|it| it.request) {
+            let (operation, keys, reads_previous) = match request {
+                Request::RequestRange(range) => {
+                    (Operation::Get, (range.key, range.range_end), false)
+                }
                 Request::RequestPut(put) => {
-                    self.keys.push((put.key, Bytes::new()));
                     self.lease = self.lease.or((put.lease != 0).then_some(LeaseId(put.lease)));
+                    (Operation::Put, (put.key, Bytes::new()), put.prev_kv)
                 }
                 Request::RequestDeleteRange(delete) => {
-                    self.keys.push((delete.key, delete.range_end))
+                    (Operation::Delete, (delete.key, delete.range_end), delete.prev_kv)
                 }
-                Request::RequestTxn(inner) => self.add_txn(inner),
-            }
+                Request::RequestTxn(inner) => {
+                    let Branches { success, failure, .. } = self.add_txn(inner);
+                    operations.extend(success.into_iter().chain(failure));
+                    continue;
+                }
+            };
+
+            self.keys.push(keys.clone());
+            operations.extend(reads_previous.then(|| (Operation::Get, keys.clone())));
+            operations.push((operation, keys));
         }
+        operations
     }
+}
+
+/// Keeps what [`keys_in`] needs in the trail of the running request.
+#[inline]
+pub(crate) fn note_in_trail(method: &Method, request: &Bytes) {
+    if request.len() <= limits::REQUEST_SMALL_BYTES {
+        return Trail::note_request(request.len(), Sample::Request(request.clone()));
+    }
+
+    // The trail lasts until the response is sent, and must not keep a large request's memory that long.
+    Trail::note_request(request.len(), Sample::Keys(first_keys(method, request)));
+}
+
+/// Returns the first keys of a request, shortened for a log.
+#[must_use]
+pub fn keys_in(method: &Method, trail: &Trail) -> Vec<KeySubject> {
+    match trail.sample() {
+        Sample::Request(request) => first_keys(method, &request),
+        Sample::Keys(keys) => keys,
+    }
+}
+
+fn first_keys(method: &Method, request: &Bytes) -> Vec<KeySubject> {
+    // What is sent as the name in a login may be a password.
+    if method.service == "etcdserverpb.Auth" {
+        return Vec::new();
+    }
+
+    let copy = |key: &Bytes| Bytes::copy_from_slice(&key[..key.len().min(LOGGED_KEY_BYTES_MAX)]);
+    let keys = Subjects::of(method.subjects, request).keys;
+    keys.iter().take(LOGGED_KEYS_MAX).map(|(key, end)| (copy(key), copy(end))).collect()
 }
 
 type Merge<T> = fn(WireType, &mut T, &mut Bytes, DecodeContext) -> Result<(), prost::DecodeError>;
@@ -172,6 +276,9 @@ mod tests {
                 "ID" | "id" | "targetID" | "memberID" => vec![Lease(tag), Member(tag)],
                 "peerURLs" => vec![PeerUrls(tag)],
                 "revision" if message.name() == "CompactionRequest" => vec![Revision(tag)],
+                "permType" => vec![super::PERMISSION],
+                "action" => vec![super::ALARM_ACTION, super::DOWNGRADE_ACTION],
+                "alarm" => vec![super::ALARM_TYPE],
                 "leader" | "perm" | "create_request" => {
                     let Some(&In(_, inner)) = column.last() else {
                         panic!("{}", field.full_name())

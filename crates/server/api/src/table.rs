@@ -8,6 +8,7 @@ use crate::messages::{IntoBatch as _, Output, decode};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::services;
 use crate::subjects::Subject::*;
+use crate::subjects::{ALARM_ACTION, ALARM_TYPE, DOWNGRADE_ACTION, PERMISSION};
 
 /// Wraps a typed handler, so that it takes and returns the messages of any method.
 macro_rules! handler {

@@ -13,7 +13,7 @@ pub(crate) fn warn(settings: &Settings, config: &Config, notes: &mut Vec<Note>) 
         FLAG.distributed_tracing_instance_id,
         FLAG.distributed_tracing_sampling_rate,
     ];
-    let rules: [(bool, &[Flag], &'static str); 6] = [
+    let rules: [(bool, &[Flag], &'static str); _] = [
         (
             config.tracing.is_none(),
             &tracing,
@@ -23,6 +23,11 @@ pub(crate) fn warn(settings: &Settings, config: &Config, notes: &mut Vec<Note>) 
             config.log_rotation.is_none(),
             &[FLAG.log_rotation_config_json],
             "setting has no effect without --enable-log-rotation",
+        ),
+        (
+            config.flags.audit_log.is_none(),
+            &[FLAG.audit_log_reads],
+            "setting has no effect without --audit-log",
         ),
         (
             !config.gates.is_on("CompactHashCheck"),

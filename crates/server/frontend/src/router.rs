@@ -428,6 +428,7 @@ impl Router {
                         method: &format!("{} {}", parts.method, parts.uri.path()),
                         subjects: &Subjects::default(),
                         error: Some(&reply.status().to_string()),
+                        is_read: parts.method.is_safe(),
                     });
                 }
                 reply.map(ReplyBody::from)

@@ -1,17 +1,24 @@
 //! The warning about a slow request.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ::http::Method;
+use ::http::request::Parts;
+use ::http::{Method, Uri};
+use api::KeySubject;
+use bytes::Bytes;
 use runtime::{Stages, Trail};
 use tonic::Code;
 
-/// What the warning reports. It never has keys or values.
+/// What the warning reports. It never has values.
 pub(crate) struct SlowRequest {
     pub(crate) name: String,
     /// The client's address, or `None` for a client on a Unix socket.
     pub(crate) remote: Option<SocketAddr>,
+    pub(crate) user: Option<Arc<str>>,
+    /// The first keys, or the path of a v2 write.
+    pub(crate) keys: Vec<KeySubject>,
     pub(crate) stages: Stages,
     /// The bytes received, the bytes sent and the status of a v3 call.
     pub(crate) call: Option<(u64, u64, Code)>,
@@ -23,12 +30,20 @@ impl SlowRequest {
         let times = self.stages.0.map(|(_, took)| took);
         let [queue, log_write, quorum, apply, response] = times;
         let remote = self.remote.map(|remote| remote.to_string());
+        let key = |(key, end): &KeySubject| match &end[..] {
+            [] => format!("\"{}\"", key.escape_ascii()),
+            end => format!("\"{}\"..\"{}\"", key.escape_ascii(), end.escape_ascii()),
+        };
+        let keys = Vec::from_iter(self.keys.iter().map(key)).join(", ");
+
         tracing::warn!(
             time_spent = ?times.iter().sum::<Duration>(),
             slowest_stage = self.stages.slowest(),
             ?queue, ?log_write, ?quorum, ?apply, answer = ?response,
             remote = remote.as_deref().unwrap_or("No remote client info."),
+            user = self.user.as_deref(),
             response_type = self.name,
+            keys = Some(keys).filter(|keys| !keys.is_empty()),
             request_size = self.call.map(|(received, ..)| received),
             response_size = self.call.map(|(_, sent, _)| sent),
             code = self.call.map(|(.., code)| tracing::field::debug(code)),
@@ -41,6 +56,8 @@ impl SlowRequest {
 pub(crate) struct V2Write {
     pub(crate) trail: Trail,
     method: Method,
+    uri: Uri,
+    user: Option<Arc<str>>,
     remote: Option<SocketAddr>,
     began: Instant,
     slow: Duration,
@@ -49,7 +66,8 @@ pub(crate) struct V2Write {
 impl V2Write {
     /// Returns `None` for reads, which may be watches that wait on purpose.
     pub(crate) fn begin(
-        method: &Method,
+        Parts { method, uri, .. }: &Parts,
+        user: Option<&str>,
         remote: Option<SocketAddr>,
         slow: Duration,
     ) -> Option<Box<Self>> {
@@ -58,6 +76,8 @@ impl V2Write {
             Box::new(Self {
                 trail: Trail::default(),
                 method: method.clone(),
+                uri: uri.clone(),
+                user: user.map(Arc::from),
                 remote,
                 began: Instant::now(),
                 slow,
@@ -72,7 +92,18 @@ impl Drop for V2Write {
         if ended - self.began > self.slow {
             let (name, stages) =
                 (format!("{} /v2", self.method), self.trail.stages(self.began, ended));
-            SlowRequest { name, remote: self.remote, stages, call: None }.warn();
+
+            // The query may contain a value.
+            let keys = vec![(Bytes::copy_from_slice(self.uri.path().as_bytes()), Bytes::new())];
+            SlowRequest {
+                name,
+                remote: self.remote,
+                user: self.user.take(),
+                keys,
+                stages,
+                call: None,
+            }
+            .warn();
         }
     }
 }

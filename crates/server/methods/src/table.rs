@@ -47,14 +47,14 @@ macro_rules! table { ($reader:ident) => { $reader! {
         MemberPromote        Unary        HighestRoot Refused cluster::promote         (Member(1))                   ["cluster/member/promote"]
     }
     "etcdserverpb.Maintenance" {
-        Alarm                Unary        User        Refused maintenance::alarm       (Member(2))                   ["maintenance/alarm"]
+        Alarm                Unary        User        Refused maintenance::alarm       (ALARM_ACTION, Member(2), ALARM_TYPE) ["maintenance/alarm"]
         Status               Unary        User        Served  maintenance::status      (Local)                       ["maintenance/status"]
         Defragment           Unary        Root        Refused maintenance::defragment  (Local)                       ["maintenance/defragment"]
         Hash                 Unary        Root        Refused maintenance::hash        (Local)                       ["maintenance/hash"]
         HashKV               Unary        Root        Refused maintenance::hash_kv     (Local)                       ["maintenance/hashkv"]
         Snapshot             ServerStream HighestRoot Served  snapshot::open           (Local)                       ["maintenance/snapshot"]
         MoveLeader           Unary        Root        Refused maintenance::move_leader (Member(1))                   ["maintenance/transfer-leadership"]
-        Downgrade            Unary        Root        Refused version::downgrade       (Cluster)                     ["maintenance/downgrade"]
+        Downgrade            Unary        Root        Refused version::downgrade       (DOWNGRADE_ACTION)            ["maintenance/downgrade"]
     }
     "etcdserverpb.Auth" {
         Authenticate         Unary        Anyone      Refused login::authenticate      (User(1))                     ["auth/authenticate"]
@@ -72,7 +72,7 @@ macro_rules! table { ($reader:ident) => { $reader! {
         RoleGet              Unary        User        Refused users::role              (Role(1))                     ["auth/role/get"]
         RoleList             Unary        Root        Refused users::roles             (Cluster)                     ["auth/role/list"]
         RoleDelete           Unary        Root        Refused users::delete_role       (Role(1))                     ["auth/role/delete"]
-        RoleGrantPermission  Unary        Root        Refused users::grant_permission  (Role(1), In(2, &[Range(2)])) ["auth/role/grant"]
+        RoleGrantPermission  Unary        Root        Refused users::grant_permission  (Role(1), In(2, &[PERMISSION, Range(2)])) ["auth/role/grant"]
         RoleRevokePermission Unary        Root        Refused users::revoke_permission (Role(1), Range(2))           ["auth/role/revoke"]
     }
     "etch.Search" {

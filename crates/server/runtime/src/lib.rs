@@ -44,7 +44,7 @@ pub use requests::leases::LeaseTtl;
 pub use requests::proposals::ProposeReply;
 pub use requests::reads::{RangeChunk, RangeStream};
 pub use requests::rows::PinnedRows;
-pub use requests::trail::{Stages, Trail};
+pub use requests::trail::{Sample, Stages, Trail};
 pub use threads::before_abort;
 pub use threads::memory_guard::guard_memory;
 pub use threads::panics::{count_panic, panic_count};

@@ -195,6 +195,7 @@ pub(crate) fn router_of(
     };
     context.client_cert_auth =
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);
+    context.are_service_names_open = config.flags.auth_open_service_names;
     let gates = config.gates;
     context.metrics.add_source(renewal::add_metrics);
     context.metrics.add_source(crate::client_certificates::add_metrics);

@@ -94,7 +94,11 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     }
     let done = call.propose(|entry| entry.txn = Some(request)).await?;
     match (call.header_of(&done), done.response) {
-        (header, Applied::Txn(txn)) => Ok(reply::txn(header, txn)),
+        (header, Applied::Txn(txn)) => {
+            let response = reply::txn(header, txn);
+            call.note_branch(response.succeeded);
+            Ok(response)
+        }
         (_, other) => Err(reply::mismatch(&other)),
     }
 }
@@ -110,7 +114,9 @@ async fn read_txn(call: &mut Call, request: &pb::TxnRequest) -> Result<pb::TxnRe
     let (done, memory) = call.handle().read_txn(request).await?;
     call.memory = memory.map(Box::new);
     call.reauthorize(|may| may.txn(request))?;
-    Ok(reply::txn(call.header(done.revision), done))
+    let response = reply::txn(call.header(done.revision), done);
+    call.note_branch(response.succeeded);
+    Ok(response)
 }
 
 pub(crate) async fn compact(

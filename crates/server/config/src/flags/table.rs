@@ -334,6 +334,8 @@ flags! {
     pub auth_token_ttl: NonZeroU64 = "300", Security;
     /// Let clients list the members without a login while v3 auth is on.
     pub auth_open_member_list: bool = "false", Security;
+    /// Name the services in /metrics, which needs no login, even while auth is on.
+    pub auth_open_service_names: bool = "false", Security;
     /// With --client-cert-auth: the certificate's name is the user of JSON requests too.
     pub gateway_cert_auth: bool = "false", Security;
     /// Hashing cost for new v3 passwords, from 4 to 31.
@@ -366,6 +368,8 @@ flags! {
     /// File that gets one JSON line per request to this member, including reads and denied
     /// requests.
     pub audit_log: Option<PathBuf> = "", Logging;
+    /// Whether --audit-log also gets the reads that succeed.
+    pub audit_log_reads: bool = "true", Logging;
 
     /// Where to keep all changes, as file:///DIR or s3://BUCKET/PREFIX. Must be the same on all
     /// members. Credentials, region and endpoint are looked up as in the AWS tools.

@@ -91,7 +91,8 @@ impl Drop for Account {
         {
             let name = format!("/{}/{}", method.service, method.name);
             let call = Some((self.trail.request_bytes() as u64, self.sent_bytes, code));
-            SlowRequest { name, remote, stages, call }.warn();
+            let (user, keys) = (self.trail.user(), api::keys_in(method, &self.trail));
+            SlowRequest { name, remote, user, keys, stages, call }.warn();
         }
         if let (Some(tracer), Some(context)) = (tracer, self.trace.take()) {
             let (context, ended, stages) = (*context, SystemTime::now(), stages());

@@ -41,6 +41,8 @@ pub use self::metrics::{Families, Metrics};
 /// The configuration and the shared state of the HTTP endpoints.
 #[derive(Clone)]
 pub struct HttpContext {
+    /// `--auth-open-service-names`.
+    pub are_service_names_open: bool,
     /// Whether `/v2` is served.
     pub v2_enabled: bool,
     /// Whether v2 requests need v3's role `root` or a v2 user while v3 auth is on.
@@ -85,6 +87,7 @@ impl HttpContext {
             console: Some(ConsoleOptions::default()),
             server_version,
             metrics: Arc::new(Metrics::new()),
+            are_service_names_open: false,
             access: Access::default(),
             client_cert_auth: false,
             gateway_cert_auth: false,
@@ -198,8 +201,14 @@ async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
     let member = handle.clone();
     let read = move || (platform::usage(), api::instance_counts(&member).ok());
     let (process, services) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
-    let readings =
-        metrics::Readings::collect(handle, &handle.client_version(), process, services).await;
+    let readings = metrics::Readings::collect(
+        handle,
+        &handle.client_version(),
+        process,
+        services,
+        context.are_service_names_open,
+    )
+    .await;
     let reply = match context.metrics.text(&readings, handle.stats(), context.call_stats.as_deref())
     {
         Ok(text) => reply::with_type(StatusCode::OK, metrics::CONTENT_TYPE, text),

@@ -24,6 +24,7 @@ pub(crate) struct Counted<'a> {
     api: &'a Api,
     author: Author<'a>,
     method: String,
+    is_read: bool,
     uri: Uri,
     body_bytes: u32,
     /// The status and the size of the response.
@@ -43,6 +44,7 @@ impl<'a> Counted<'a> {
                 api,
                 author,
                 method,
+                is_read: parts.method.is_safe(),
                 uri,
                 body_bytes,
                 reply: None,
@@ -86,6 +88,7 @@ impl Drop for Counted<'_> {
                 method: &self.method,
                 subjects: &Subjects { keys, ..self.subjects.clone() },
                 error: error.as_deref(),
+                is_read: self.is_read,
             });
         }
     }

@@ -56,7 +56,7 @@ pub(crate) async fn respond(
         let error = refusal(handle, action, &error);
         reply::finish(&parts.method, keys::error_reply(&error)).into()
     } else {
-        let write = V2Write::begin(&parts.method, caller.address, grpc.observers.slow);
+        let write = V2Write::begin(&parts, user.as_deref(), caller.address, grpc.observers.slow);
         let response = pin!(route(handle, context, (&parts, &author), body));
         match &write {
             Some(write) => write.trail.follow(response).await,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use member::waiters::StageTimes;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -19,6 +20,23 @@ struct Noted {
     passage: Option<StageTimes>,
     is_read_only: bool,
     request_bytes: usize,
+    sample: Sample,
+    user: Option<Arc<str>>,
+}
+
+/// What tells the keys of a request, in case it is slow.
+#[derive(Clone)]
+pub enum Sample {
+    /// The encoded request.
+    Request(Bytes),
+    /// Its first keys, with their range ends.
+    Keys(Vec<(Bytes, Bytes)>),
+}
+
+impl Default for Sample {
+    fn default() -> Self {
+        Self::Keys(Vec::new())
+    }
 }
 
 /// The name and the duration of each stage of a request, in order.
@@ -38,9 +56,30 @@ impl Trail {
         }
     }
 
-    /// Notes the size of the running request in bytes.
-    pub fn note_request(bytes: usize) {
-        let _ = CURRENT.try_with(|trail| trail.lock().request_bytes = bytes);
+    /// Notes the size of the running request in bytes, and what tells its keys.
+    pub fn note_request(bytes: usize, sample: Sample) {
+        let _ = CURRENT.try_with(|trail| {
+            let mut noted = trail.lock();
+            noted.request_bytes = bytes;
+            noted.sample = sample;
+        });
+    }
+
+    /// Notes who has sent the running request.
+    pub fn note_user(name: &Arc<str>) {
+        let _ = CURRENT.try_with(|trail| trail.lock().user = Some(Arc::clone(name)));
+    }
+
+    /// The sample that was passed to [`Trail::note_request`].
+    #[must_use]
+    pub fn sample(&self) -> Sample {
+        self.lock().sample.clone()
+    }
+
+    /// The name that was passed to [`Trail::note_user`].
+    #[must_use]
+    pub fn user(&self) -> Option<Arc<str>> {
+        self.lock().user.clone()
     }
 
     /// The size that was passed to [`Trail::note_request`], or 0.

@@ -51,7 +51,13 @@ impl Api {
             let subjects =
                 &Subjects { keys: vec![(from.into(), until.into())], ..Subjects::default() };
             let error = readable.as_ref().err().map(|error| &*error.message);
-            audit.record(&Audited { author: call.author(), method, subjects, error });
+            audit.record(&Audited {
+                author: call.author(),
+                method,
+                subjects,
+                error,
+                is_read: true,
+            });
         }
         let mut readers = vec![Reader::of_v3(&self.handle, readable?)];
 

@@ -36,7 +36,8 @@ pub(crate) struct Readings {
     pub(super) process: Option<platform::Usage>,
     /// `None` if there are too many to count.
     pub(super) services: Option<api::InstanceCounts>,
-    pub(super) has_auth: bool,
+    /// `/metrics` needs no login, so with auth services are named only if the operator allows it.
+    pub(super) hides_service_names: bool,
 }
 
 /// What `/metrics` reports about a current or former peer.
@@ -71,6 +72,7 @@ impl Readings {
         server_version: &str,
         process: Option<platform::Usage>,
         services: Option<api::InstanceCounts>,
+        are_service_names_open: bool,
     ) -> Self {
         let transport = handle.transport();
         let (members, compact_revision, keys, value_memory) = handle
@@ -108,7 +110,7 @@ impl Readings {
             peers: peers.collect(),
             process,
             services,
-            has_auth: handle.auth_revision().is_some(),
+            hides_service_names: handle.auth_revision().is_some() && !are_service_names_open,
         }
     }
 
@@ -131,7 +133,7 @@ impl Readings {
             add_archive(families, archive);
         }
         if let Some(services) = &self.services {
-            super::services::add_services(families, services, self.has_auth);
+            super::services::add_services(families, services, self.hides_service_names);
         }
         if let Some(process) = &self.process {
             add_process(families, process);

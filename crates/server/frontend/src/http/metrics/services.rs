@@ -8,8 +8,8 @@ use super::Families;
 /// Maximum number of services with their own label. The rest are summed under the empty name.
 const NAMED_MAX: usize = 1000;
 
-/// Adds the metrics. `/metrics` needs no login, so with auth no service is named.
-pub(super) fn add_services(families: &mut Families, counts: &InstanceCounts, has_auth: bool) {
+/// Adds the metrics.
+pub(super) fn add_services(families: &mut Families, counts: &InstanceCounts, hides_names: bool) {
     let mut add = |service: &str, instances: &[usize], down: usize| {
         let help = "Services without a passing instance.";
         families.labelled_gauge("etcd_service_down", help, &[("service", service)], down as f64);
@@ -27,7 +27,7 @@ pub(super) fn add_services(families: &mut Families, counts: &InstanceCounts, has
     let mut unnamed_down = 0;
     for (position, (service, instances)) in counts.iter().enumerate() {
         let down = usize::from(instances[State::Passing as usize] == 0);
-        if has_auth || position >= NAMED_MAX || service.is_empty() {
+        if hides_names || position >= NAMED_MAX || service.is_empty() {
             unnamed.iter_mut().zip(instances).for_each(|(sum, count)| *sum += count);
             unnamed_down += down;
         } else {

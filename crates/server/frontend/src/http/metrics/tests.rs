@@ -67,7 +67,7 @@ fn readings() -> Readings {
         peers: vec![Peer { id: NodeId(0xcd), is_active: Some(true), stats: Arc::new(stats) }],
         process: Some(process),
         services: None,
-        has_auth: false,
+        hides_service_names: false,
     }
 }
 

@@ -90,3 +90,33 @@ fn on_a_full_disk_requests_succeed_and_missed_audit_records_are_counted() {
     site.ok("etcdctl put /k 1 && etcdctl get /k");
     metrics::wait_for(site.cluster.member(0).client(), "\netcd_audit_missed_records_total 2\n");
 }
+
+#[test]
+fn a_log_without_reads_says_what_grants_and_transactions_did() {
+    let directory = TempDir::new("audit-actions");
+    let path = directory.join("audit.log");
+    let flags = [("audit-log", &*path.to_string_lossy()), ("audit-log-reads", "false")];
+    let mut site = Operator::start("actions", 1, &flags);
+    site.ok("etcdctl role add r && etcdctl role grant-permission r read a && etcdctl role grant-permission r write a");
+    site.ok(
+        "etcdctl put s v && etcdctl get s && v2 ls / && printf '\\nget s\\n\\n\\n' | etcdctl txn",
+    );
+    site.ok("printf 'mod(\"s\") = \"0\"\\n\\nget s\\n\\ndel s\\n\\n' | etcdctl txn");
+    site.fails("etcdctl get denied --rev 99", &["future revision"]);
+    let _ = site.cluster.member_mut(0).terminate();
+
+    let text = std::fs::read_to_string(path).expect("the log");
+    let of = |method: &str, fields: &[&str]| -> Value {
+        let records = text.lines().map(parse).filter(|line| line["method"] == method);
+        records
+            .map(|line| fields.iter().map(|field| line[field].clone()).collect::<Value>())
+            .collect()
+    };
+    assert_eq!(of("RoleGrantPermission", &["permission"]), json!([["read"], ["write"]]));
+    assert_eq!(
+        of("Txn", &["success", "failure", "succeeded"]),
+        json!([[[{"get": "s"}], [{"delete": "s"}], false]])
+    );
+    assert_eq!(of("Range", &["keys"]), json!([[["denied"]]]));
+    assert!(!text.contains(r#"["/v2/keys/"]"#), "{text}");
+}

@@ -191,3 +191,13 @@ fn a_finished_job_is_reported_as_down_unless_it_succeeded() {
     end(start("f"), "f", "0");
     assert_eq!(end(starting, "e", "3"), down);
 }
+
+#[test]
+fn an_operator_can_publish_the_names_of_services_despite_auth() {
+    let mut site = e2e::Operator::start("service-names", 1, &[("auth-open-service-names", "true")]);
+    site.ok("etcdctl service register web --port 80 --drain 0s > registered 2>&1 &");
+    site.ok("retry eval 'etcdctl service list | grep web' && etcdctl user add root:word && etcdctl auth enable");
+
+    let page = metrics::page(site.cluster.member(0).client());
+    assert!(page.contains(r#"etcd_service_down{service="web.service.internal"}"#), "{page}");
+}
