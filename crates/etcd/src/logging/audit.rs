@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime};
 
 use config::observability::LogRotation;
 use serde_json::{Map, Value, json};
-use startup::{Audit, Audited, Branches, KeySubject, Operation, Subjects};
+use startup::{Audit, Audited, KeySubject, Operation, Subjects};
 
 use super::output::Output;
 use super::{FLUSH_LIMIT, rotation, timestamp};
@@ -57,20 +57,20 @@ impl Audit for AuditLog {
             return;
         }
 
-        let Subjects { keys, user, role, lease, member, peer_urls, revision, choices, branches } =
+        let Subjects { keys, user, role, lease, member, peer_urls, revision, choices, transaction } =
             subjects;
         let key = |(key, end): &KeySubject| match [text(key), text(end)] {
             [key, end] if end.is_empty() => json!(key),
             range => json!(range),
         };
-        let operation = |(operation, keys): &(Operation, KeySubject)| match operation {
+
+        // Writes come first, so that no number of reads can hide one.
+        let mut operations = transaction.as_ref().map(|it| it.operations()).unwrap_or_default();
+        operations.sort_by_key(|(operation, _)| *operation == Operation::Get);
+        let operation = |&(operation, keys): &(Operation, &KeySubject)| match operation {
             Operation::Get => json!({"get": key(keys)}),
             Operation::Put => json!({"put": key(keys)}),
             Operation::Delete => json!({"delete": key(keys)}),
-        };
-        let branch = |of: fn(&Branches) -> &Vec<(Operation, KeySubject)>| {
-            let operations = branches.as_ref().map(of).filter(|it| !it.is_empty())?;
-            Some(operations.iter().take(KEYS_MAX).map(operation).collect())
         };
 
         let name = if author.is_certificate { "certificate" } else { "user" };
@@ -91,9 +91,16 @@ impl Audit for AuditLog {
                     .then(|| peer_urls.iter().take(KEYS_MAX).map(|it| text(it)).collect()),
             ),
             ("revision", revision.map(Value::from)),
-            ("success", branch(|it| &it.success)),
-            ("failure", branch(|it| &it.failure)),
-            ("succeeded", branches.as_ref().and_then(|it| it.succeeded).map(Value::from)),
+            (
+                "operations",
+                (!operations.is_empty())
+                    .then(|| operations.iter().take(KEYS_MAX).map(operation).collect()),
+            ),
+            (
+                "more_operations",
+                operations.len().checked_sub(KEYS_MAX + 1).map(|more| json!(more + 1)),
+            ),
+            ("succeeded", transaction.as_ref().and_then(|it| it.succeeded).map(Value::from)),
             ("error", error.map(|error| json!(text(error.as_bytes())))),
         ];
         let line: Map<_, _> = fields

@@ -33,6 +33,7 @@ fn run(call: &Call) -> Result<String> {
     let others = change.names(|holder| holder.address.is_some()).join(", ");
     let install_dir = install_dir.or_else(|| change.state.install_dir.clone());
     change.add(name, Holder::new(Some(address), install_dir, valid_seconds))?;
+    change.state.has_grown = true;
     change.put_authorities(name)?;
     change.put_config(name);
     change.put_lists(&[name.to_owned()])?;

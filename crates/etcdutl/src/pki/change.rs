@@ -135,12 +135,16 @@ impl<'a> Change<'a> {
 
     /// Gives a holder the certificates of all trusted CAs. Those that an operator has added stay.
     pub(crate) fn put_authorities(&mut self, name: &str) -> Result<()> {
-        let is_foreign = |state: &State, block: &str| {
-            let name_of = |der: &[u8]| {
-                tls::Outline::parse(der).map(|it| it.common_name().unwrap_or_default())
-            };
-            let name = tls::certificates_in(block.as_bytes()).first().and_then(|der| name_of(der));
-            name.is_some_and(|name| !state.owns_authority(&name))
+        let must_stay = |state: &State, block: &str| {
+            let der = tls::certificates_in(block.as_bytes()).into_iter().next();
+            let Some(outline) = der.as_deref().and_then(tls::Outline::parse) else { return false };
+            let name = outline.common_name().unwrap_or_default();
+
+            // A state from an old backup may not know the CA that is in use. So even one of this
+            // directory's CAs stays until the rotation's last step.
+            let is_in_bundle =
+                state.trusted().any(|it| Side::BOTH.iter().any(|side| it.of(*side).name == name));
+            !state.owns_authority(&name) || (state.rotation.is_some() && !is_in_bundle)
         };
 
         for &side in self.state.holders[name].sides() {
@@ -152,7 +156,7 @@ impl<'a> Change<'a> {
                 let old = self.directory.read(&format!("{name}/{}", ca_file(side)))?;
                 for block in old
                     .split_inclusive("-----END CERTIFICATE-----")
-                    .filter(|it| is_foreign(&self.state, it))
+                    .filter(|it| must_stay(&self.state, it))
                 {
                     bundle += &format!("{}\n", block.trim());
                 }
@@ -207,7 +211,7 @@ impl<'a> Change<'a> {
         let Holder { address, install_dir, .. } = &self.state.holders[name];
         let address = address.as_ref().expect("only members have a configuration");
         let directory = install_dir.clone().unwrap_or_else(|| self.directory.join(name));
-        let cluster_state = if self.before.holders.is_empty() { "new" } else { "existing" };
+        let cluster_state = if self.state.has_grown { "existing" } else { "new" };
 
         let config = templates::config(&self.state, name, address, &directory, cluster_state);
         self.put(name, CONFIG_FILE, config.into());

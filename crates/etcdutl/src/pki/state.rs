@@ -21,6 +21,8 @@ pub(crate) struct State {
     /// The default of `--install-dir` for later members.
     pub(crate) install_dir: Option<String>,
     pub(crate) ca_valid_seconds: i64,
+    /// Whether a member was added after `init`, which shows that the cluster runs.
+    pub(crate) has_grown: bool,
     /// The CAs that sign.
     pub(crate) authorities: Authorities,
     pub(crate) rotation: Option<Rotation>,
@@ -98,6 +100,7 @@ impl State {
             ca_valid_seconds,
             authorities: Authorities::generate(&cluster_token, ca_valid_seconds, now)?,
             cluster_token,
+            has_grown: false,
             rotation: None,
             generation: 0,
             holders: BTreeMap::new(),

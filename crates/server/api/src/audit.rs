@@ -2,7 +2,8 @@
 
 use proto::stamp::Author;
 
-use crate::subjects::{Branches, Subjects};
+use crate::subjects::Subjects;
+use crate::transaction::Transaction;
 
 /// The outcome of a request that was abandoned before it got a response. It may have taken effect.
 pub const NO_RESPONSE: &str = "ended without an answer";
@@ -40,7 +41,7 @@ const READS: [&str; 26] = [
 
 /// Whether a call of this method, with these subjects, only reads.
 pub(crate) fn is_read(method: &str, subjects: &Subjects) -> bool {
-    READS.contains(&method) || subjects.branches.as_ref().is_some_and(Branches::is_read_only)
+    READS.contains(&method) || subjects.transaction.as_ref().is_some_and(Transaction::is_read_only)
 }
 
 /// An audit record: a finished request, or the start of a stream or watcher.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use auth::{Authorizer, Identity};
 use bytes::Bytes;
 use prost::Message as _;
-use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader};
+use proto::etcdserverpb::{InternalRaftRequest, RequestHeader, ResponseHeader, TxnResponse};
 use proto::stamp::{Author, Cause};
 use runtime::access::{self, Checks, User, Verdict};
 use runtime::{Handle, ProposeReply, Trail};
@@ -238,10 +238,10 @@ impl Call {
         Ok(())
     }
 
-    /// Tells the audit log, if that is on, which branch of a transaction has run.
-    pub(crate) fn note_branch(&mut self, succeeded: bool) {
-        if let Some(branches) = self.subjects.as_mut().and_then(|it| it.branches.as_mut()) {
-            branches.succeeded = Some(succeeded);
+    /// Tells the audit log, if that is on, which branches of a transaction have run.
+    pub(crate) fn note_branches(&mut self, response: &TxnResponse) {
+        if let Some(transaction) = self.subjects.as_mut().and_then(|it| it.transaction.as_mut()) {
+            transaction.complete(response);
         }
     }
 

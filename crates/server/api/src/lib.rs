@@ -29,6 +29,7 @@ pub mod passwords;
 mod root_password;
 mod shared_roots;
 mod tokens;
+mod transaction;
 mod v2_admission;
 pub mod v2_users;
 
@@ -42,7 +43,8 @@ pub use method::Method;
 pub use methods::Shape;
 pub use services::browse::{InstanceCounts, SAMPLE_INTERVAL, instance_counts};
 pub use services::load::{Load, Traffic};
-pub use subjects::{Branches, KeySubject, Operation, Subjects, keys_in};
+pub use subjects::{KeySubject, Subjects, keys_in};
 pub use table::METHODS;
 pub use tokens::{JwtIssuer, TokenIssuer};
+pub use transaction::{Operation, Transaction};
 pub use v2_admission::{V2Action, V2Admission};

@@ -5,12 +5,13 @@
 use bytes::Bytes;
 use prost::Message as _;
 use prost::encoding::{self, DecodeContext, WireType};
+use proto::etcdserverpb::TxnRequest;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{RequestOp, TxnRequest};
 use runtime::{Sample, Trail};
 use types::{LeaseId, NodeId, limits};
 
 use crate::method::Method;
+use crate::transaction::Transaction;
 
 /// The number of keys that the warning about a slow request names, and the bytes of each.
 const LOGGED_KEYS_MAX: usize = 4;
@@ -39,36 +40,7 @@ pub struct Subjects {
     /// The names and values of the fields that choose what it does, such as a permission's type.
     pub choices: Vec<(&'static str, &'static str)>,
     /// What it does if it is a transaction.
-    pub branches: Option<Branches>,
-}
-
-/// The operations of a transaction. Those of a nested transaction are listed with both its branches.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Branches {
-    /// The operations that run if the comparisons hold.
-    pub success: Vec<(Operation, KeySubject)>,
-    /// The operations that run otherwise.
-    pub failure: Vec<(Operation, KeySubject)>,
-    /// Whether the comparisons held; `None` unless the transaction has completed.
-    pub succeeded: Option<bool>,
-}
-
-/// What a transaction does with a key or a range.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operation {
-    /// Reads, also as the `prev_kv` of a write.
-    Get,
-    /// Writes.
-    Put,
-    /// Deletes.
-    Delete,
-}
-
-impl Branches {
-    /// Whether neither branch writes.
-    pub(crate) fn is_read_only(&self) -> bool {
-        self.success.iter().chain(&self.failure).all(|(operation, _)| *operation == Operation::Get)
-    }
+    pub transaction: Option<Transaction>,
 }
 
 /// Where a method's request has a subject. Each number is that of a protobuf field.
@@ -136,7 +108,8 @@ impl Subjects {
                 Subject::Prefix(tag) => self.keys.push(below(text(tag))),
                 Subject::Txn => {
                     let txn = TxnRequest::decode(request.clone()).unwrap_or_default();
-                    self.branches = Some(self.add_txn(txn));
+                    self.transaction = Some(Transaction::of(&txn));
+                    self.add_txn(txn);
                 }
                 Subject::User(tag) => self.user = Some(text(tag)),
                 Subject::Role(tag) => self.role = Some(text(tag)),
@@ -160,38 +133,21 @@ impl Subjects {
     }
 
     /// The decoder limits the nesting depth of transactions.
-    fn add_txn(&mut self, txn: TxnRequest) -> Branches {
+    fn add_txn(&mut self, txn: TxnRequest) {
         self.keys.extend(txn.compare.into_iter().map(|it| (it.key, it.range_end)));
-        let [success, failure] = [txn.success, txn.failure].map(|branch| self.add_branch(branch));
-        Branches { success, failure, succeeded: None }
-    }
-
-    fn add_branch(&mut self, branch: Vec<RequestOp>) -> Vec<(Operation, KeySubject)> {
-        let mut operations = Vec::new();
-        for request in branch.into_iter().filter_map(|it| it.request) {
-            let (operation, keys, reads_previous) = match request {
-                Request::RequestRange(range) => {
-                    (Operation::Get, (range.key, range.range_end), false)
-                }
+        for request in txn.success.into_iter().chain(txn.failure).filter_map(|it| it.request) {
+            match request {
+                Request::RequestRange(range) => self.keys.push((range.key, range.range_end)),
                 Request::RequestPut(put) => {
+                    self.keys.push((put.key, Bytes::new()));
                     self.lease = self.lease.or((put.lease != 0).then_some(LeaseId(put.lease)));
-                    (Operation::Put, (put.key, Bytes::new()), put.prev_kv)
                 }
                 Request::RequestDeleteRange(delete) => {
-                    (Operation::Delete, (delete.key, delete.range_end), delete.prev_kv)
+                    self.keys.push((delete.key, delete.range_end))
                 }
-                Request::RequestTxn(inner) => {
-                    let Branches { success, failure, .. } = self.add_txn(inner);
-                    operations.extend(success.into_iter().chain(failure));
-                    continue;
-                }
-            };
-
-            self.keys.push(keys.clone());
-            operations.extend(reads_previous.then(|| (Operation::Get, keys.clone())));
-            operations.push((operation, keys));
+                Request::RequestTxn(inner) => self.add_txn(inner),
+            }
         }
-        operations
     }
 }
 

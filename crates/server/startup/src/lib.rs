@@ -43,7 +43,7 @@ mod shutdown;
 mod waiting;
 
 pub use api::audit::{Audit, Audited};
-pub use api::{Branches, KeySubject, Operation, Subjects};
+pub use api::{KeySubject, Operation, Subjects};
 pub use bootstrap::ServiceError;
 pub use check::{check_cluster, check_listeners, check_revocations};
 pub use error::StartError;

@@ -2,7 +2,7 @@
 //!
 //! Uses:       only etcd's own calls, so it works with Go's members too.
 //! Never:      reads or changes the password of an existing user.
-//! Invariants: access that both the cluster and the file allow is never interrupted.
+//! Invariants: those of `plan`, even if a run is interrupted.
 //! Source:     docs/guides/auth.md; docs/format/access-files.md.
 //!
 //! Reading order: `cluster`, `plan`, `preview`; then the commands.

@@ -96,7 +96,7 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     match (call.header_of(&done), done.response) {
         (header, Applied::Txn(txn)) => {
             let response = reply::txn(header, txn);
-            call.note_branch(response.succeeded);
+            call.note_branches(&response);
             Ok(response)
         }
         (_, other) => Err(reply::mismatch(&other)),
@@ -115,7 +115,7 @@ async fn read_txn(call: &mut Call, request: &pb::TxnRequest) -> Result<pb::TxnRe
     call.memory = memory.map(Box::new);
     call.reauthorize(|may| may.txn(request))?;
     let response = reply::txn(call.header(done.revision), done);
-    call.note_branch(response.succeeded);
+    call.note_branches(&response);
     Ok(response)
 }
 

@@ -16,7 +16,13 @@ impl Access {
     /// # Errors
     /// The first problem in the file, with its position.
     pub fn parse(bytes: &[u8], format: Option<Format>) -> Result<Self, Error> {
-        let document = crate::document(bytes, format)?;
+        let document = crate::document(bytes, format).map_err(|error| match error.problem {
+            // The advice for an empty key file does not hold here.
+            Problem::NoDocument => {
+                Problem::Expected("`roles:` and `users:`, but the file is empty".to_owned()).into()
+            }
+            _ => error,
+        })?;
         let sections = named(&document, &["roles", "users"])?;
 
         // A file that is cut off before its users must not remove them all.

@@ -1,9 +1,10 @@
 //! `auth apply`: makes the roles and users equal to a file.
 
 use cli::{Call, Command, Flag, Kind, Stop, hint, note};
+use etch_client::User;
 use keyfile::access::{Access, ROOT};
 
-use super::plan::{self, Extras, Step, has_role};
+use super::plan::{self, Extras, Plan, Step, has_role};
 use super::{USAGE, cluster, preview};
 use crate::v3::consent::{self, DRY_RUN, YES};
 use crate::v3::rerun::{self, CLUSTER_ID, Printer};
@@ -50,7 +51,8 @@ fn run(call: &Call) -> Result<(), Stop> {
         let printer = Printer::for_v3(&session, b"").await?;
         let target =
             plan::target(&stored, &file, extras).map_err(|text| Stop::error(BAD_INPUT, text))?;
-        let steps = plan::steps(&stored, &target);
+        let plan = Plan::new(&stored, &target);
+        let steps = plan.changes();
 
         preview::show(&session, &steps)?;
         check_related(call, &stored, &file, &steps)?;
@@ -60,12 +62,12 @@ fn run(call: &Call) -> Result<(), Stop> {
         if !confirm(call, &printer, &steps).await? {
             return Ok(());
         }
-        write(&session, &stored, &target, steps).await
+        write(&session, &stored, &target, &plan).await
     })
 }
 
 /// Refuses to prune for a file that was probably written for another cluster.
-fn check_related(call: &Call, stored: &Access, file: &Access, steps: &[Step]) -> Result<(), Stop> {
+fn check_related(call: &Call, stored: &Access, file: &Access, steps: &[&Step]) -> Result<(), Stop> {
     let deletes =
         steps.iter().any(|step| matches!(step, Step::DeleteRole(_) | Step::DeleteUser(_)));
     let shares_role = file.roles.keys().any(|name| name != ROOT && stored.roles.contains_key(name));
@@ -100,6 +102,15 @@ fn check_root_stays(session: &Session, stored: &Access, target: &Access) -> Resu
             format!("you are the user {user:?}, who would lose the role root"),
             "list that user with the role root, or run the command as a user who keeps it",
         ),
+        // A simple token does not tell whose it is.
+        None if matches!(session.client.user(), Some(User::Token(_)))
+            && stored.users.keys().any(|user| loses_root(user)) =>
+        {
+            refuse(
+                "a user would lose the role root, and the token may be that user's".to_owned(),
+                "log in with --user or a certificate",
+            )
+        }
         _ => Ok(()),
     }
 }
@@ -117,7 +128,7 @@ fn note_kept(file: &Access, target: &Access) {
 }
 
 /// Returns whether there is something to write that the user agrees to.
-async fn confirm(call: &Call, printer: &Printer, steps: &[Step]) -> Result<bool, Stop> {
+async fn confirm(call: &Call, printer: &Printer, steps: &[&Step]) -> Result<bool, Stop> {
     if steps.is_empty() {
         note("nothing to write");
         return Ok(false);
@@ -148,7 +159,7 @@ async fn write(
     session: &Session,
     stored: &Access,
     target: &Access,
-    steps: Vec<Step>,
+    plan: &Plan,
 ) -> Result<(), Stop> {
     // The question may have waited for long.
     let client = &session.client;
@@ -158,19 +169,15 @@ async fn write(
         ));
     }
 
-    let (count, mut done) = (steps.len(), 0);
     let write_all = async {
-        for step in steps {
-            cluster::write(client, step).await?;
-            done += 1;
+        for step in &plan.steps {
+            cluster::write(client, step.clone()).await?;
         }
         Ok(())
     };
     let written = session::until_interrupted(write_all).await;
     written.map_err(|stop| {
-        stop.with_hint(&format!(
-            "{done} of {count} changes are confirmed; run the command again, without --digest"
-        ))
+        stop.with_hint("some changes may be written; run the command again, without --digest")
     })?;
 
     if cluster::read(client).await? != *target {
@@ -178,6 +185,7 @@ async fn write(
             "all changes were written, but others have changed roles or users meanwhile",
         ));
     }
+    let count = plan.changes().len();
     note(&format!("wrote {count} {}", if count == 1 { "change" } else { "changes" }));
 
     if target.users.contains_key(ROOT) && !stored.users.contains_key(ROOT) {

@@ -8,7 +8,7 @@ use etch_client::{Client, Error, Reason};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use keyfile::access::{Access, Allow, Keys, Permissions};
 
-use super::plan::{BRIDGE_PREFIX, Step};
+use super::plan::{Step, new_bridge_name};
 use crate::v3::session::{UNMET, failed};
 
 /// The number of reads that are under way at once. Each goes through the log, so they share syncs.
@@ -105,7 +105,7 @@ async fn narrow(client: &Client, role: &str, keys: &Keys, result: Allow) -> Resu
 
     // If another range of the role begins at the same key, etcd may have added the new type beside the
     // old one. Both must then be revoked, while a temporary role keeps the access that stays.
-    let bridge = format!("{BRIDGE_PREFIX}{:08x}", rand::random::<u32>());
+    let bridge = new_bridge_name();
     add_role(client, bridge.clone()).await?;
     grant(client, &bridge, keys, result).await?;
     for user in read_once(client).await?.holders(role) {

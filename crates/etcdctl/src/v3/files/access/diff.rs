@@ -2,7 +2,7 @@
 
 use cli::{Call, Command, Flag, Kind, Stop};
 
-use super::plan::{self, Extras};
+use super::plan::{self, Extras, Plan};
 use super::{USAGE, cluster, preview};
 use crate::v3::files::diff::{DIFFERENT, as_error};
 use crate::v3::session::{self, BAD_INPUT, Session};
@@ -34,9 +34,9 @@ fn run(call: &Call) -> Result<(), Stop> {
         let target =
             plan::target(&stored, &file, extras).map_err(|text| Stop::error(BAD_INPUT, text))?;
 
-        let steps = plan::steps(&stored, &target);
-        is_equal = steps.is_empty();
-        preview::show(&session, &steps)
+        let plan = Plan::new(&stored, &target);
+        is_equal = plan.steps.is_empty();
+        preview::show(&session, &plan.changes())
     });
     compared.map_err(as_error)?;
 

@@ -1,15 +1,22 @@
 //! Decides which calls turn the stored access into the wanted one, and in which order.
 //!
-//! etcd has no transaction for auth, so clients see each step. A removal that comes too early
-//! interrupts access that stays. One that comes too late lets a leaving user see what its role has
-//! just gained. So each removal comes as early as the access that stays permits.
+//! etcd has no transaction for auth, so clients see each step, and an interruption may end the run at
+//! any of them.
+//!
+//! Invariants: after each step, a user may do all that both the old and the new state allow, and
+//!             nothing that neither allows.
+//!
+//! So removals come after the additions that replace them. But some additions must wait for the removals:
+//! a role that a user leaves must not gain keys yet, and a role that loses keys must not gain users.
+//! Where access depends on such an addition, a *bridge* provides it meanwhile: a temporary copy of the
+//! role as it will be.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keyfile::access::{Access, Allow, Keys, ROOT};
 
 /// The names of temporary roles begin with this. An interrupted `apply` may leave one.
-pub(super) const BRIDGE_PREFIX: &str = "etcdctl-auth-apply-";
+const BRIDGE_PREFIX: &str = "etcdctl-auth-apply-";
 
 /// What happens to roles and users that a file does not list.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,14 +39,42 @@ pub(super) enum Step {
     Revoke { role: String, keys: Keys, change: Allow, result: Allow },
 }
 
+impl Step {
+    /// Returns the role that the step concerns, if any.
+    fn role(&self) -> Option<&str> {
+        match self {
+            Self::AddUser(_) | Self::DeleteUser(_) => None,
+            Self::AddRole(role)
+            | Self::DeleteRole(role)
+            | Self::GrantRole { role, .. }
+            | Self::RevokeRole { role, .. }
+            | Self::Grant { role, .. }
+            | Self::Revoke { role, .. } => Some(role),
+        }
+    }
+}
+
+/// The steps from one state to another.
+pub(super) struct Plan {
+    /// All steps, in order.
+    pub(super) steps: Vec<Step>,
+    /// The names of this plan's bridges begin with this.
+    bridge_prefix: String,
+}
+
 /// The order of the steps.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
-    FirstRemovals,
-    Permissions,
-    RemovalsAfterPermissions,
-    Roles,
-    LastRemovals,
+    DeletedUsers,
+    EarlyAdditions,
+    Removals,
+    LateAdditions,
+    DeletedRoles,
+}
+
+/// Returns a name that no role has.
+pub(super) fn new_bridge_name() -> String {
+    format!("{BRIDGE_PREFIX}{:08x}", rand::random::<u32>())
 }
 
 /// Returns the access that the cluster should have.
@@ -49,6 +84,12 @@ enum Phase {
 pub(super) fn target(stored: &Access, file: &Access, extras: Extras) -> Result<Access, String> {
     if file.roles.get(ROOT).is_some_and(|permissions| !permissions.is_empty()) {
         return Err("the role root may do everything, so it takes no permissions".to_owned());
+    }
+
+    if let Some(role) = file.roles.keys().find(|role| role.starts_with(BRIDGE_PREFIX)) {
+        return Err(format!(
+            "the name {role:?} is reserved for the temporary roles of `auth apply`; remove that role from the file"
+        ));
     }
 
     // etcd needs the user and the role `root` while auth is on, so no file has to list them.
@@ -76,131 +117,182 @@ pub(super) fn target(stored: &Access, file: &Access, extras: Extras) -> Result<A
     Ok(target)
 }
 
-/// Returns the steps from `stored` to `target`, in order.
-pub(super) fn steps(stored: &Access, target: &Access) -> Vec<Step> {
-    let mut planner = Planner { stored, target, widened: BTreeSet::new(), steps: Vec::new() };
-    planner.add();
-    planner.remove_from_users();
-    planner.remove_from_roles();
+impl Plan {
+    pub(super) fn new(stored: &Access, target: &Access) -> Self {
+        let bridge_prefix = new_bridge_name();
+        let mut planner = Planner {
+            stored,
+            target,
+            widened_late: BTreeSet::new(),
+            narrowed: BTreeSet::new(),
+            steps: Vec::new(),
+        };
+        planner.change_roles();
+        planner.change_users();
+        planner.add_bridges(&bridge_prefix);
 
-    planner.steps.sort_by_key(|(phase, _)| *phase);
-    planner.steps.into_iter().map(|(_, step)| step).collect()
+        // Within a phase, a user leaves a role before that role changes.
+        planner
+            .steps
+            .sort_by_key(|(phase, step)| (*phase, !matches!(step, Step::RevokeRole { .. })));
+        Self { steps: planner.steps.into_iter().map(|(_, step)| step).collect(), bridge_prefix }
+    }
+
+    /// Returns the steps that have a lasting effect.
+    pub(super) fn changes(&self) -> Vec<&Step> {
+        let is_lasting =
+            |step: &&Step| step.role().is_none_or(|role| !role.starts_with(&self.bridge_prefix));
+        self.steps.iter().filter(is_lasting).collect()
+    }
 }
 
 struct Planner<'a> {
     stored: &'a Access,
     target: &'a Access,
-    /// The roles that gain a permission.
-    widened: BTreeSet<&'a str>,
+    /// The roles that gain keys only after the removals.
+    widened_late: BTreeSet<&'a String>,
+    /// The roles that lose keys, and so gain users only after the removals.
+    narrowed: BTreeSet<&'a String>,
     steps: Vec<(Phase, Step)>,
 }
 
-impl Planner<'_> {
-    fn add(&mut self) {
+impl<'a> Planner<'a> {
+    fn change_roles(&mut self) {
         let Self { stored, target, .. } = *self;
-        for (role, permissions) in &target.roles {
-            if !stored.roles.contains_key(role) {
-                self.steps.push((Phase::Permissions, Step::AddRole(role.clone())));
+        for role in stored.roles.keys().filter(|role| !target.roles.contains_key(*role)) {
+            self.steps.push((Phase::DeletedRoles, Step::DeleteRole(role.clone())));
+        }
+
+        for (role, wanted) in &target.roles {
+            let old = stored.roles.get(role);
+            if old.is_none() {
+                self.steps.push((Phase::EarlyAdditions, Step::AddRole(role.clone())));
             }
 
-            for (keys, &wanted) in permissions {
-                let old = allowed(stored, role, keys);
-                let change = wanted.without(old);
-                if change != Allow::NONE {
-                    self.widened.insert(role);
-                    let step = Step::Grant {
-                        role: role.clone(),
-                        keys: keys.clone(),
-                        change,
-                        result: old.or(wanted),
-                    };
-                    self.steps.push((Phase::Permissions, step));
-                }
+            let is_leaving =
+                |user: &String| target.users.contains_key(user) && !has_role(target, user, role);
+            let has_leavers = stored.holders(role).any(is_leaving);
+            let all_keys: BTreeSet<&Keys> =
+                wanted.keys().chain(old.into_iter().flat_map(|it| it.keys())).collect();
+            for keys in all_keys {
+                self.change_permission(role, keys, has_leavers);
             }
+        }
+    }
+
+    fn change_permission(&mut self, role: &'a String, keys: &Keys, has_leavers: bool) {
+        let (old, new) = (allowed(self.stored, role, keys), allowed(self.target, role, keys));
+        let (gained, lost) = (new.without(old), old.without(new));
+
+        // A change from read to write is both a grant and a revoke. Their order decides what holds between them.
+        let (phase, after_grant, after_revoke) = if has_leavers {
+            (Phase::LateAdditions, new, old.without(lost))
+        } else {
+            (Phase::EarlyAdditions, old.or(new), new)
+        };
+
+        if gained != Allow::NONE {
+            self.widened_late.extend(has_leavers.then_some(role));
+            let step = Step::Grant {
+                role: role.clone(),
+                keys: keys.clone(),
+                change: gained,
+                result: after_grant,
+            };
+            self.steps.push((phase, step));
+        }
+        if lost != Allow::NONE {
+            self.narrowed.insert(role);
+            let step = Step::Revoke {
+                role: role.clone(),
+                keys: keys.clone(),
+                change: lost,
+                result: after_revoke,
+            };
+            self.steps.push((Phase::Removals, step));
+        }
+    }
+
+    fn change_users(&mut self) {
+        let Self { stored, target, .. } = *self;
+        for user in stored.users.keys().filter(|user| !target.users.contains_key(*user)) {
+            self.steps.push((Phase::DeletedUsers, Step::DeleteUser(user.clone())));
         }
 
         for (user, roles) in &target.users {
             if !stored.users.contains_key(user) {
-                self.steps.push((Phase::Roles, Step::AddUser(user.clone())));
+                self.steps.push((Phase::EarlyAdditions, Step::AddUser(user.clone())));
             }
             for role in roles.iter().filter(|role| !has_role(stored, user, role)) {
-                self.steps.push((
-                    Phase::Roles,
-                    Step::GrantRole { user: user.clone(), role: role.clone() },
-                ));
-            }
-        }
-    }
-
-    fn remove_from_users(&mut self) {
-        let Self { stored, target, .. } = *self;
-        for (user, roles) in &stored.users {
-            if !target.users.contains_key(user) {
-                self.steps.push((Phase::FirstRemovals, Step::DeleteUser(user.clone())));
-                continue;
-            }
-
-            for role in roles.iter().filter(|role| !has_role(target, user, role)) {
-                let phase = self.phase_for(user, &stored.permissions(role));
+                let phase = if self.narrowed.contains(role) {
+                    Phase::LateAdditions
+                } else {
+                    Phase::EarlyAdditions
+                };
                 self.steps
-                    .push((phase, Step::RevokeRole { user: user.clone(), role: role.clone() }));
+                    .push((phase, Step::GrantRole { user: user.clone(), role: role.clone() }));
             }
-        }
-    }
-
-    fn remove_from_roles(&mut self) {
-        let Self { stored, target, .. } = *self;
-        for (role, permissions) in &stored.roles {
-            // By the last phase, no user has the role any more.
-            if !target.roles.contains_key(role) {
-                self.steps.push((Phase::LastRemovals, Step::DeleteRole(role.clone())));
-                continue;
-            }
-
-            for (keys, &old) in permissions {
-                let result = allowed(target, role, keys);
-                let change = old.without(result);
-                if change == Allow::NONE {
-                    continue;
-                }
-
-                // A change from read to write is a grant of both, and then this revoke.
-                let has_grant = result.without(old) != Allow::NONE;
-                let earliest =
-                    if has_grant { Phase::RemovalsAfterPermissions } else { Phase::FirstRemovals };
-                let lost = [(keys.clone(), change)];
-                let phase = stored
-                    .holders(role)
-                    .map(|user| self.phase_for(user, &lost))
-                    .fold(earliest, Phase::max);
+            for role in stored.roles_of(user).filter(|role| !roles.contains(*role)) {
                 self.steps.push((
-                    phase,
-                    Step::Revoke { role: role.clone(), keys: keys.clone(), change, result },
+                    Phase::Removals,
+                    Step::RevokeRole { user: user.clone(), role: role.clone() },
                 ));
             }
         }
     }
 
-    /// Returns the first phase in which a user can lose these permissions.
-    fn phase_for(&self, user: &str, lost: &[(Keys, Allow)]) -> Phase {
-        let is_lost = |(keys, allow): &(Keys, Allow)| {
-            lost.iter()
-                .any(|(lost_keys, lost)| lost_keys.overlaps(keys) && allow.without(*lost) != *allow)
-        };
-
-        // Only a role that will allow a part of the same must be in place first.
-        let wait_for = |role: &String| {
-            if !self.target.permissions(role).iter().any(is_lost) {
-                Phase::FirstRemovals
-            } else if !has_role(self.stored, user, role) {
-                Phase::LastRemovals
-            } else if self.widened.contains(role.as_str()) {
-                Phase::RemovalsAfterPermissions
-            } else {
-                Phase::FirstRemovals
+    fn add_bridges(&mut self, prefix: &str) {
+        let mut bridged: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
+        for (user, roles) in &self.target.users {
+            for role in roles.iter().filter(|role| self.needs_bridge(user, role)) {
+                bridged.entry(role).or_default().push(user);
             }
+        }
+
+        for (number, (role, users)) in bridged.into_iter().enumerate() {
+            let bridge = format!("{prefix}-{number}");
+            let grant = |(keys, allow)| Step::Grant {
+                role: bridge.clone(),
+                keys,
+                change: allow,
+                result: allow,
+            };
+            let grants = self.target.permissions(role).into_iter().map(grant);
+            let holders = users
+                .into_iter()
+                .map(|user| Step::GrantRole { user: user.clone(), role: bridge.clone() });
+
+            let additions =
+                [Step::AddRole(bridge.clone())].into_iter().chain(grants).chain(holders);
+            self.steps.extend(additions.map(|step| (Phase::EarlyAdditions, step)));
+            self.steps.push((Phase::DeletedRoles, Step::DeleteRole(bridge)));
+        }
+    }
+
+    /// Whether a role will allow a user something that the removals take, and comes only after them.
+    fn needs_bridge(&self, user: &str, role: &String) -> bool {
+        let Self { stored, target, .. } = *self;
+        let is_granted_late = self.narrowed.contains(role) && !has_role(stored, user, role);
+        if !is_granted_late && !self.widened_late.contains(role) {
+            return false;
+        }
+
+        let wanted = target.permissions(role);
+        let is_wanted = |keys: &Keys, lost: Allow| {
+            wanted
+                .iter()
+                .any(|(other, allow)| other.overlaps(keys) && allow.without(lost) != *allow)
         };
-        self.target.roles_of(user).map(wait_for).fold(Phase::FirstRemovals, Phase::max)
+        stored.roles_of(user).any(|old_role| {
+            stored.permissions(old_role).iter().any(|(keys, old)| {
+                let kept = if has_role(target, user, old_role) {
+                    allowed(target, old_role, keys)
+                } else {
+                    Allow::NONE
+                };
+                is_wanted(keys, old.without(kept))
+            })
+        })
     }
 }
 

@@ -22,9 +22,9 @@ pub(super) fn is_json(session: &Session) -> Result<bool, Stop> {
     }
 }
 
-pub(super) fn show(session: &Session, steps: &[Step]) -> Result<(), Stop> {
+pub(super) fn show(session: &Session, steps: &[&Step]) -> Result<(), Stop> {
     if is_json(session)? {
-        let steps = Vec::from_iter(steps.iter().map(object));
+        let steps = Vec::from_iter(steps.iter().copied().map(object));
         return print(&(escape_json(json!({ "changes": steps }).to_string()) + "\n"));
     }
     print(&steps.iter().map(|step| line(step) + "\n").collect::<String>())

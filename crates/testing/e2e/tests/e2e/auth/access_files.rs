@@ -164,6 +164,20 @@ fn a_file_that_would_do_harm_writes_nothing() {
         assert!(refused.stderr.contains(cause), "{file}\n{refused:?}");
     }
 
+    let token = site.0.connect(0).ok("auth/authenticate", credentials("ops"))["token"].clone();
+    let arguments = [
+        "--auth-jwt-token",
+        token.as_str().expect("a token"),
+        "auth",
+        "apply",
+        "-",
+        "--prune",
+        "--yes",
+    ];
+    let refused =
+        Etcdctl::ours(site.0.endpoints()).run_with_input(&arguments, "roles: {pay: []}\nusers: {}");
+    assert!(refused.stderr.contains("the token may be that user's"), "{refused:?}");
+
     // Neither an unconfirmed change nor an outdated preview is written.
     let file = with_role("{key: a, allow: read}");
     assert_eq!(site.run("diff -", &file).exit, e2e::Exit::Code(1));

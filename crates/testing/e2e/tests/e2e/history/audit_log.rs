@@ -113,10 +113,32 @@ fn a_log_without_reads_says_what_grants_and_transactions_did() {
             .collect()
     };
     assert_eq!(of("RoleGrantPermission", &["permission"]), json!([["read"], ["write"]]));
-    assert_eq!(
-        of("Txn", &["success", "failure", "succeeded"]),
-        json!([[[{"get": "s"}], [{"delete": "s"}], false]])
-    );
+    assert_eq!(of("Txn", &["operations", "succeeded"]), json!([[[{"delete": "s"}], false]]));
     assert_eq!(of("Range", &["keys"]), json!([[["denied"]]]));
     assert!(!text.contains(r#"["/v2/keys/"]"#), "{text}");
+}
+
+#[test]
+fn a_nested_write_is_logged_only_if_it_ran_and_before_any_number_of_reads() {
+    let directory = TempDir::new("audit-nested");
+    let path = directory.join("audit.log");
+    let mut site = Operator::start("nested", 1, &[("audit-log", &path.to_string_lossy())]);
+
+    let reads =
+        json!({"request_txn": {"success": vec![json!({"request_range": {"key": "cg=="}}); 100]}});
+    let create = json!({"request_txn": {
+        "compare": [{"key": "dw==", "target": "VERSION", "version": "0"}],
+        "success": [{"request_put": {"key": "dw=="}}],
+    }});
+    let request = json!({"success": ([vec![reads; 6], vec![create]].concat())});
+    for _ in 0..2 {
+        site.cluster.connect(0).ok("kv/txn", &request);
+    }
+    let _ = site.cluster.member_mut(0).terminate();
+
+    let text = std::fs::read_to_string(path).expect("the log");
+    let records = text.lines().map(parse).filter(|line| line["method"] == "Txn");
+    let found: Value =
+        records.map(|line| json!([line["operations"][0], line["more_operations"]])).collect();
+    assert_eq!(found, json!([[{"put": "w"}, 89], [{"get": "r"}, 88]]));
 }

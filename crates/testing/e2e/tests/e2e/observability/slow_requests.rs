@@ -52,7 +52,7 @@ fn timeouts_without_a_quorum_are_logged_with_their_cause() {
 #[test]
 fn the_warning_names_keys_and_user_but_no_value() {
     let flags = [("warning-unary-request-duration", "1ns")];
-    let cluster = e2e::Cluster::with_options("slow-keys", &[e2e::Program::Ours], &flags);
+    let cluster = Cluster::with_options("slow-keys", &[Program::Ours], &flags);
     e2e::v2::put(cluster.member(0).client(), "old?value=secret", "");
     let root = cluster.connect(0).enable_auth();
     root.put("small\n", "secret");
@@ -60,10 +60,9 @@ fn the_warning_names_keys_and_user_but_no_value() {
     let _ = root.list("a/");
 
     for keys in [r#""/v2/keys/old""#, r#""small\n""#, r#""large""#, r#""a/".."a0""#] {
-        let warning = e2e::eventually(keys, e2e::TIMEOUT, || {
+        let warning = eventually(keys, TIMEOUT, || {
             let log = cluster.member(0).log();
-            let mut lines =
-                log.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+            let mut lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
             lines.find(|line| line["keys"] == keys)
         });
         assert_eq!(warning["user"] == "root", !keys.contains("v2"), "{warning}");

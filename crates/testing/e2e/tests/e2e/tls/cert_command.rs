@@ -204,6 +204,13 @@ fn an_old_backup_is_refused_and_a_current_one_rebuilds_the_directory() {
 
     let error = desk.fails("cp old pki/authority.json && etcdutl cert renew pki");
     assert!(error.contains("is older than the other files"), "{error}");
+
+    // The way out must keep trusting a CA that the backup does not know.
+    desk.ok("grep -q 'state: \"new\"' new/m1/etcd.yaml");
+    desk.ok("for step in add switch remove; do etcdutl cert rotate-ca new $step || return; done");
+    let in_use = desk.ok("cat new/m1/ca.pem");
+    desk.ok("cp old new/authority.json && rm new/.generation && etcdutl cert rotate-ca new add");
+    assert!(desk.ok("cat new/m1/ca.pem").contains(&in_use));
 }
 
 #[test]

@@ -1,4 +1,3 @@
-use keyfile::Format;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -61,7 +60,7 @@ fn may(access: &Access, user: &str, key: &[u8]) -> Allow {
 }
 
 #[test]
-fn each_plan_reaches_its_target_and_interrupts_no_access_that_stays() {
+fn each_plan_reaches_its_target_and_allows_neither_too_little_nor_too_much_on_the_way() {
     for seed in 0..3000 {
         let mut random = StdRng::seed_from_u64(seed);
         let (stored, file) = (random_access(&mut random), random_access(&mut random));
@@ -69,34 +68,20 @@ fn each_plan_reaches_its_target_and_interrupts_no_access_that_stays() {
         let target = target(&stored, &file, extras).unwrap();
 
         let mut current = stored.clone();
-        for step in steps(&stored, &target) {
+        for step in Plan::new(&stored, &target).steps {
             run(&mut current, step.clone());
             for (user, key) in NAMES.into_iter().flat_map(|user| KEYS.map(|key| (user, key))) {
-                let before = may(&stored, user, key);
-                let staying = before.without(before.without(may(&target, user, key)));
+                let [before, now, after] =
+                    [&stored, &current, &target].map(|it| may(it, user, key));
+                let staying = before.without(before.without(after));
+                assert_eq!(staying.without(now), Allow::NONE, "{seed}: too little after {step:?}");
                 assert_eq!(
-                    staying.without(may(&current, user, key)),
+                    now.without(before.or(after)),
                     Allow::NONE,
-                    "{seed}: {step:?}"
+                    "{seed}: too much after {step:?}"
                 );
             }
         }
         assert_eq!(current, target, "{seed}");
-    }
-}
-
-#[test]
-fn neither_a_leaving_nor_a_joining_user_gets_what_it_should_never_have() {
-    let parse = |text: &str| Access::parse(text.as_bytes(), Some(Format::Yaml)).unwrap();
-    let stored = parse("roles: {r: [{prefix: a, allow: read}]}\nusers: {leaves: r, stays: r}");
-    let target = parse(
-        "roles: {r: [{prefix: a/, allow: read}, {key: b, allow: read}]}\n\
-         users: {leaves: [], stays: r, joins: r}",
-    );
-
-    let mut current = stored.clone();
-    for step in steps(&stored, &target) {
-        run(&mut current, step);
-        assert_eq!([may(&current, "leaves", b"b"), may(&current, "joins", b"a")], [Allow::NONE; 2]);
     }
 }
