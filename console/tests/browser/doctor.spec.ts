@@ -271,6 +271,22 @@ for (const [
     if (mayFail) await survivesAnyStop(scene);
   });
 
+test("the page names a client whose certificate is due", async ({ ui, startCluster }) => {
+  const cluster = await startCluster(1);
+  // openssl cannot create a certificate that is near the end of a long lifetime.
+  await ui.page.route("**/etch/members", async (route) => {
+    const json = await (await route.fetch()).json();
+    const [{ id }] = json.members;
+    const certificate = { name: "<i>shop</i>", ends_unix_ms: "0" };
+    const kind = "client-certificate-expiring";
+    const findings = [{ kind, severity: "warning", member_ids: [id], certificate }];
+    await route.fulfill({ json: { ...json, findings } });
+  });
+  await ui.open(cluster, "overview", "");
+  await ui.sees("clientAdvice");
+  await expect(ui.page.locator(".finding")).toContainText("“<i>shop</i>”");
+});
+
 test("doctor and the page report nothing on a healthy cluster under load", async ({
   ui,
   startCluster,

@@ -230,7 +230,7 @@ impl Apply {
                 host.send(Message::Flush(ToFlush::Hurry));
             }
             // This wait can take seconds, and delays all clients. So it begins only when a snapshot's
-            // copy of the v2 tree has used up the memory for keys, and the member would be killed.
+            // copy of the v2 tree endangers the member.
             ApplyJob::Entries(..) if self.is_held_tree_too_large() => {
                 self.jobs.push_front(job);
                 self.waiting = Some(Waiting::Room);

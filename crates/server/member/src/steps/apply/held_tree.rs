@@ -5,18 +5,24 @@
 
 use v2store::{Event, NodeView};
 
+/// Replaced values may take this part of the memory for keys. The rest of the memory may be in use,
+/// for example by paused clients.
+const REPLACED_DIVISOR: usize = 8;
+
 /// A snapshot's copy of the v2 tree.
 pub(super) struct HeldTree {
     /// The v2 index of the copy.
     index: u64,
-    /// The memory of all keys when the copy was made, and of the values that were written since and
-    /// still exist.
-    bytes: usize,
+    /// The values that only the copy still has.
+    replaced_bytes: usize,
+    /// The keys of the copy, and the newer values. Unlike `replaced_bytes`, this covers a directory
+    /// that is deleted and filled again.
+    total_bytes: usize,
 }
 
 impl HeldTree {
     pub(super) fn new(index: u64, key_bytes: usize) -> Self {
-        Self { index, bytes: key_bytes }
+        Self { index, replaced_bytes: 0, total_bytes: key_bytes }
     }
 
     /// Counts a change of the tree.
@@ -26,16 +32,22 @@ impl HeldTree {
             return;
         }
 
-        // Only a value that is newer than the copy is freed. So rewriting one key costs nothing more.
         let value_bytes = |node: &NodeView| node.value.as_deref().map_or(0, str::len);
-        let freed = event.prev_node.as_ref().filter(|node| node.modified_index > self.index);
-        self.bytes =
-            (self.bytes + value_bytes(&event.node)).saturating_sub(freed.map_or(0, value_bytes));
+        self.total_bytes += value_bytes(&event.node);
+
+        // A value that is newer than the copy is freed, so rewriting one key costs nothing more.
+        match &event.prev_node {
+            Some(old) if old.modified_index > self.index => {
+                self.total_bytes = self.total_bytes.saturating_sub(value_bytes(old));
+            }
+            Some(old) => self.replaced_bytes += value_bytes(old),
+            None => {}
+        }
     }
 
-    /// Whether both trees together need more than this memory.
-    pub(super) fn exceeds(&self, bytes_max: usize) -> bool {
-        self.bytes > bytes_max
+    /// Whether the copy costs too much for a member whose keys may take this memory.
+    pub(super) fn exceeds(&self, key_bytes_max: usize) -> bool {
+        self.replaced_bytes > key_bytes_max / REPLACED_DIVISOR || self.total_bytes > key_bytes_max
     }
 }
 
@@ -46,17 +58,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_first_overwrite_of_a_key_takes_more_memory() {
+    fn neither_new_keys_nor_repeated_overwrites_count_as_replaced() {
         let mut tree = Store::new();
         let mut set =
             |key| tree.set(key, false, &"v".repeat(100), Lifetime::default()).result.unwrap();
-        let mut held = HeldTree::new(set("/1/a").index, 100);
+        set("/1/a");
+        let mut held = HeldTree::new(set("/1/b").index, 200);
 
-        for _ in 0..10 {
-            held.count(&set("/1/a"));
+        for key in ["/1/a", "/1/new"].repeat(10) {
+            held.count(&set(key));
         }
-        assert!(!held.exceeds(200));
+        assert!(!held.exceeds(800));
+
         held.count(&set("/1/b"));
-        assert!(held.exceeds(299));
+        assert!(held.exceeds(800));
     }
 }

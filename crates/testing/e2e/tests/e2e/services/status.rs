@@ -195,7 +195,9 @@ fn a_finished_job_is_reported_as_down_unless_it_succeeded() {
 #[test]
 fn an_operator_can_publish_the_names_of_services_despite_auth() {
     let mut site = e2e::Operator::start("service-names", 1, &[("auth-open-service-names", "true")]);
-    site.ok("etcdctl service register web --port 80 --drain 0s > registered 2>&1 &");
+    site.ok(
+        "etcdctl service register web --port 80 --check cmd:true --drain 0s > registered 2>&1 &",
+    );
     site.ok("retry eval 'etcdctl service list | grep web' && etcdctl user add root:word && etcdctl auth enable");
 
     let page = metrics::page(site.cluster.member(0).client());
