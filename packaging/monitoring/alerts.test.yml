@@ -100,6 +100,20 @@ tests:
       - {expr: 'count(ALERTS{alertname="EtcdKeyMemoryNearlyUsed", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'etcd_prefix_live_bytes{prefix="/ml/"}', values: 800x30 810x60}
+      - {series: 'etcd_prefix_limit_bytes{prefix="/ml/"}', values: 1000x91}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdPrefixNearlyFull", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdPrefixNearlyFull", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_prefix_waiting_writes{prefix="/ml/"}', values: 0x91}
+      - {series: 'etcd_prefix_refused_total{limit="size",prefix="/ml/"}', values: 0x30 1+1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="EtcdPrefixLimited", alertstate="firing"})', eval_time: 25m}
+      - {expr: 'count(ALERTS{alertname="EtcdPrefixLimited", alertstate="firing"})', eval_time: 55m, exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'etcd_debugging_server_alarms', values: 0x30 1x60}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="EtcdAlarmRaised", alertstate="firing"})', eval_time: 25m}

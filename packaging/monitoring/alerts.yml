@@ -93,6 +93,20 @@ groups:
         annotations:
           summary: "The keys use over 80 % of the memory that the member has for them."
           description: "At 100 % it refuses new keys. Delete keys and compact, or raise its memory limit."
+      - alert: EtcdPrefixNearlyFull
+        expr: max by (job, prefix) (etcd_prefix_live_bytes / etcd_prefix_limit_bytes) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The prefix {{ $labels.prefix }} uses over 80 % of its size limit."
+          description: "At 100 % it cannot grow. Delete some of its keys, or raise the limit with etcdctl limit set."
+      - alert: EtcdPrefixLimited
+        expr: sum by (job, prefix) (max_over_time(etcd_prefix_waiting_writes[2m])) + sum by (job, prefix) (increase(etcd_prefix_refused_total[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The limit of the prefix {{ $labels.prefix }} delays or refuses writes."
+          description: "etcdctl limit list names the writers."
       - alert: EtcdAlarmRaised
         expr: etcd_debugging_server_alarms == 1
         labels: {severity: critical}

@@ -240,6 +240,12 @@ export const overview = {
     "At 100% the cluster refuses puts. Compact the history under Cluster, delete keys, or raise --quota-backend-bytes.",
     "达到 100% 后集群将拒绝写入。请在“集群”中压缩历史、删除部分键，或调大 --quota-backend-bytes。",
   ],
+  prefixLimitedShort: ["A prefix is at its limit", "前缀已达到限额"],
+  prefixLimitedTitle: ["A prefix's limit delays or refuses writes", "前缀限额正在延迟或拒绝写入"],
+  prefixLimitedAdvice: [
+    "Make these writers write less or delete keys, or raise the limit with etcdctl limit set.",
+    "请让这些写入方减少写入或删除部分键，或使用 etcdctl limit set 调高限额。",
+  ],
   keyMemoryShort: ["Key memory {percent} used", "键内存已用 {percent}"],
   keyMemoryTitle: [
     "The keys use {percent} of the memory that {name} has for them",

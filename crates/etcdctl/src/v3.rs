@@ -28,6 +28,7 @@ pub(crate) mod files;
 mod get;
 mod history;
 mod lease;
+mod limit;
 mod lock;
 mod make_mirror;
 mod member;
@@ -146,6 +147,7 @@ pub(crate) static PROGRAM: Program = Program {
         history::COMMAND.in_section(KEYS),
         revert::COMMAND.in_section(KEYS),
         du::COMMAND.in_section(KEYS),
+        limit::COMMAND.in_section(KEYS),
         compaction::COMMAND.in_section(KEYS),
         lease::COMMAND.in_section(KEYS),
         doctor::COMMAND.in_section(CLUSTER),

@@ -54,6 +54,7 @@ const TEXTS: Record<string, [short: MessageName, title: MessageName, advice: Mes
   "different-snapshots": ["snapshotsDifferShort", "snapshotsDifferTitle", "snapshotsDifferAdvice"],
   "no-space": ["noSpaceShort", "NOSPACE", "noSpaceAdvice"],
   quota: ["nearlyFullShort", "nearlyFullTitle", "nearlyFullAdvice"],
+  "prefix-limited": ["prefixLimitedShort", "prefixLimitedTitle", "prefixLimitedAdvice"],
   "key-memory": ["keyMemoryShort", "keyMemoryTitle", "keyMemoryAdvice"],
   damaged: ["damagedShort", "damagedTitle", "damagedAdvice"],
   panicked: ["panickedShort", "panickedTitle", "panickedAdvice"],
@@ -98,7 +99,13 @@ export function findingsOf(cluster: Cluster): Finding[] {
     const values = valuesOf(reported, members, cluster);
     const [short = kind, title = cause, advice = remedy] =
       TEXTS[kind]?.map((name) => t(name, values)) ?? [];
-    const id = JSON.stringify([kind, member_ids, url, certificate]);
+    const id = JSON.stringify([
+      kind,
+      member_ids,
+      url,
+      certificate,
+      kind === "prefix-limited" && detail,
+    ]);
     const extras = extrasOf(kind, members[0], values, cluster);
     // The translated title lacks the reason for waiting, so show the server's text too.
     if (kind === "waiting") extras.detail = cause;

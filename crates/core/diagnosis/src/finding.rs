@@ -87,8 +87,12 @@ pub(crate) enum Problem<'a> {
     DifferentSnapshots(Vec<Vec<Member<'a>>>),
     /// Holds a member, and the members whose data has another history than its own.
     TwoHistories(Member<'a>, Vec<Member<'a>>),
-    NoSpace(Vec<Member<'a>>),
-    Quota(Member<'a>, u64),
+    /// The text names what takes the space. It is empty if that is unknown.
+    NoSpace(Vec<Member<'a>>, &'a str),
+    /// Holds the percentage, and the same text.
+    Quota(Member<'a>, u64, &'a str),
+    /// Holds a prefix, and the writers that its limit holds back.
+    PrefixLimited(&'a str, Vec<&'a str>),
     KeyMemory(Member<'a>, u64),
     Damaged(Member<'a>),
     Panicked(Member<'a>, u64),
@@ -125,7 +129,8 @@ const LISTED_ENDPOINT: &str =
 const UNLISTED_ENDPOINT: &str = "No member advertises it. If its member was removed, drop it from --endpoints, or \
     add the member again with an empty data directory. Otherwise read that server's log, and check the way to it.";
 const FREE_SPACE: &str = "Delete keys, then run `etcdctl compaction REVISION` and `etcdctl defrag --cluster`; \
-    or raise --quota-backend-bytes. On etch, --compact-before-quota keeps history from filling it.";
+    or raise --quota-backend-bytes. On etch, `etcdctl du --history` shows what takes the space, and \
+    --compact-before-quota keeps history from filling it.";
 
 impl Problem<'_> {
     /// Whether this problem can appear briefly in a healthy cluster, and then go away by itself.
@@ -249,13 +254,20 @@ impl Problem<'_> {
                                 each other", name_of(it), names(rivals)))
                 .remedy("One side began empty or from a snapshot. Each may have acknowledged writes, so choose \
                          one. Stop the other side, keep its data directories, and replace its members."),
-            Self::NoSpace(members) => draft("no-space", Critical, members)
+            Self::NoSpace(members, space) => draft("no-space", Critical, members)
+                .detail(space)
                 .cause(format!("the quota of {} is full, so puts are rejected", names(members)))
                 .remedy(format!("{FREE_SPACE} Then run `etcdctl alarm disarm`.")),
-            Self::Quota(it, percent) => draft("quota", Warning, &[it])
+            Self::Quota(it, percent, space) => draft("quota", Warning, &[it])
+                .detail(space)
                 .amount(*percent)
                 .cause(format!("{} uses {percent}% of its quota", name_of(it)))
                 .remedy(FREE_SPACE),
+            Self::PrefixLimited(prefix, writers) => draft("prefix-limited", Warning, &[])
+                .cause("a prefix's limit delays or refuses writes")
+                .detail(&format!("\"{prefix}\" holds back {}", writers.join(", ").escape_debug()))
+                .remedy("Make these writers write less or delete keys, or raise the limit. \
+                         `etcdctl limit list` shows its use."),
             Self::KeyMemory(it, percent) => draft("key-memory", Warning, &[it])
                 .amount(*percent)
                 .cause(format!("the keys use {percent}% of the memory that {} has for them; from 100% on, \

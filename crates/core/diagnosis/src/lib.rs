@@ -22,5 +22,7 @@ pub use endpoints::{
 };
 pub use examination::Examination;
 pub use finding::{Severity, name_of};
-pub use report::{ELECTION_WINDOW, Follower, Observation, Report, SnapshotFailure, Syncs};
+pub use report::{
+    ELECTION_WINDOW, Follower, HeldPrefix, Observation, Report, SnapshotFailure, Syncs,
+};
 pub use waiting::{Peer, WAITING_PATH, Waiting, add_waiting, waiting_cluster};

@@ -72,6 +72,10 @@ pub struct Report {
     pub has_open_v2: bool,
     /// The memory of its keys, in percent of the size from which it refuses new keys.
     pub key_memory_percent: u64,
+    /// Which prefix and writer take the most space, if its quota is nearly full.
+    pub quota_cause: Option<String>,
+    /// The prefixes whose limits have delayed or refused writes at this member in the last seconds.
+    pub held_prefixes: Vec<HeldPrefix>,
     /// Whether it runs with `--unsafe-no-fsync`.
     pub skips_syncs: bool,
     /// Whether it runs with `--force-new-cluster`.
@@ -83,6 +87,12 @@ pub struct Report {
 }
 
 impl Report {
+    /// Removes the names of keys and writers, which only root may see.
+    #[must_use]
+    pub fn without_names(self) -> Self {
+        Self { quota_cause: None, held_prefixes: Vec::new(), ..self }
+    }
+
     pub(crate) fn slow_sync_ms(&self) -> Option<u64> {
         self.sync_ms.filter(|ms| *ms >= SLOW_SYNC_MS)
     }
@@ -105,6 +115,16 @@ pub struct Follower {
     pub matched: LogIndex,
     /// Whether it is known not to have responded since the leader's last quorum check.
     pub is_silent: bool,
+}
+
+/// A prefix whose limit holds writers back.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct HeldPrefix {
+    /// The prefix, with unprintable bytes escaped.
+    pub prefix: String,
+    /// Names such as `ann@10.0.0.7`.
+    pub writers: Vec<String>,
 }
 
 /// A snapshot that did not reach the disk of the member that needs it.

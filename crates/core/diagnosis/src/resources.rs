@@ -1,6 +1,6 @@
 //! Problems with data, disks, clocks, space, certificates and the archive.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto::etch::{ArchiveProgress, Certificate, MemberState, MembersResponse};
 
@@ -38,7 +38,12 @@ pub(crate) fn problems<'a>(cluster: &'a MembersResponse, roster: &Roster<'a>) ->
     let mut problems = Vec::from_iter(alarmed("CORRUPT").map(Problem::Corrupt));
     problems.extend(different_snapshots(roster));
     // The warning about a nearly full quota adds nothing once the alarm is raised.
-    problems.extend(alarmed("NOSPACE").map(Problem::NoSpace).or_else(|| quota(&members)));
+    // All members hold the same keys, so any of them can name the cause.
+    let cause =
+        roster.reports().find_map(|report| report.quota_cause.as_deref()).unwrap_or_default();
+    let no_space = alarmed("NOSPACE").map(|members| Problem::NoSpace(members, cause));
+    problems.extend(no_space.or_else(|| quota(&members, cause)));
+    problems.extend(limited_prefixes(roster));
     problems.extend(key_memory(roster));
     problems.extend(roster.seats.iter().flat_map(reported));
 
@@ -94,7 +99,7 @@ fn reporting<'a>(roster: &Roster<'a>, meets: fn(&Report) -> bool) -> Option<Vec<
     Some(Vec::from_iter(seats.map(|seat| seat.member))).filter(|members| !members.is_empty())
 }
 
-fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {
+fn quota<'a>(members: &[&'a MemberState], cause: &'a str) -> Option<Problem<'a>> {
     let fill = |member: &&'a MemberState| {
         // Go's etcd counts the whole database file against the quota, etch only the pages in use.
         let bytes = if member.is_go { member.database_bytes } else { member.used_bytes };
@@ -106,7 +111,18 @@ fn quota<'a>(members: &[&'a MemberState]) -> Option<Problem<'a>> {
     };
 
     let (member, percent) = members.iter().filter_map(fill).max_by_key(|(_, percent)| *percent)?;
-    (percent >= QUOTA_WARNING_PERCENT).then_some(Problem::Quota(member, percent))
+    (percent >= QUOTA_WARNING_PERCENT).then_some(Problem::Quota(member, percent, cause))
+}
+
+/// Finds the prefixes whose limits hold writers back at any member.
+fn limited_prefixes<'a>(roster: &Roster<'a>) -> impl Iterator<Item = Problem<'a>> {
+    let mut writers = BTreeMap::<&str, BTreeSet<&str>>::new();
+    for held in roster.reports().flat_map(|report| &report.held_prefixes) {
+        writers.entry(&held.prefix).or_default().extend(held.writers.iter().map(String::as_str));
+    }
+    writers
+        .into_iter()
+        .map(|(prefix, writers)| Problem::PrefixLimited(prefix, Vec::from_iter(writers)))
 }
 
 /// Finds the member that has the least room for keys. All members hold the same keys.

@@ -128,6 +128,7 @@ fn each_cluster_problem_is_reported_as_its_own_finding() {
     check(|it| it.report(3).unready = Some(String::new()), "unready", 0);
     check(|it| it.report(3).has_open_v2 = true, "open-v2", 1);
     check(|it| it.report(3).key_memory_percent = 80, "key-memory", 1);
+    check(|it| it.report(3).held_prefixes.push(crate::HeldPrefix::default()), "prefix-limited", 1);
     check(|it| it.report(3).skips_syncs = true, "no-fsync", 1);
     check(|it| it.report(3).forces_new_cluster = true, "force-new-cluster", 1);
     check(|it| it.report(3).rivals = vec![1, 2], "two-histories", 0);

@@ -130,6 +130,12 @@ impl Latest {
         KvView { value: &[], ..KvView::parse(self.fields()).unwrap_or_default() }
     }
 
+    /// The size of the stored pair, whether or not its value is in memory.
+    #[must_use]
+    pub fn pair_bytes(&self) -> usize {
+        self.to_ref().size()
+    }
+
     /// The value if it is in memory, or else only its length.
     #[must_use]
     pub fn value(&self) -> Value<'_> {

@@ -2,6 +2,8 @@
 //!
 //! Source:     stored.md 2.
 
+mod history;
+
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
@@ -26,6 +28,12 @@ const FLAGS: &[Flag] = &[
     Flag::number(&["depth"], "number of levels to show under the prefix").or("1"),
     Flag::new(&["separator"], Kind::Text, "separator between the levels of a key").or("/"),
     Flag::number(&["rev"], "read the keys at this revision"),
+    Flag::new(&["history"], Kind::Switch, "count old revisions too, as the quota does"),
+    Flag::new(
+        &["by-writer"],
+        Kind::Switch,
+        "with --history, add up by writer instead of by subtree",
+    ),
     V2,
 ];
 
@@ -33,7 +41,7 @@ pub(crate) const COMMAND: Command =
     Command::new("du", "[prefix]", "show how many keys and bytes each subtree has", FLAGS, run)
         .with_details(
             "The largest subtrees come first. Sizes count keys and values, but not older\n\
-             revisions.\n\
+             revisions. With --history, they count the space of all revisions in the database.\n\
              All keys are read, which takes a while in a large store.",
         );
 
@@ -53,6 +61,23 @@ fn run(call: &Call) -> Result<(), Stop> {
     }
 
     let prefix = call.bytes(0);
+    let is_by_writer = call.flags.is("by-writer");
+    if call.flags.is("history") {
+        if is_past || call.flags.is("v2") {
+            return Err(Stop::error(
+                BAD_ARGUMENTS,
+                "--history counts all v3 revisions, so it takes neither --rev nor --v2",
+            ));
+        }
+        let levels = (!is_by_writer).then_some(Levels { prefix: prefix.len(), depth, separator });
+        return session::run(call, async |session: Session| {
+            session.show(&history::read(&session, levels).await?)
+        });
+    }
+    if is_by_writer {
+        return Err(Stop::error(BAD_ARGUMENTS, "--by-writer needs --history"));
+    }
+
     let subject = Subject { key: prefix, is_prefix: true, includes_past: false };
     session::run(call, async |session: Session| {
         let sizes = if !is_past && subject.is_read_from_v2(&session).await? {
@@ -95,54 +120,15 @@ async fn of_v2(session: &Session, depth: usize, separator: Vec<u8>) -> Result<Si
     Ok(usage.finish())
 }
 
-/// A subtree, or a single key that is not in a subtree.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Part {
-    name: Vec<u8>,
-    keys: u64,
-    bytes: u64,
-}
-
-/// The sizes of all subtrees so far. Keys arrive in sorted order, so only the last subtree of each level can still
-/// grow.
-struct Usage {
+/// How keys are divided into subtrees.
+struct Levels {
     /// Length of the common prefix of all keys, in bytes.
     prefix: usize,
     depth: usize,
     separator: Vec<u8>,
-    /// The last subtree of each level, which can still grow.
-    open: Vec<Part>,
-    closed: Vec<Part>,
-    /// Size of the names in `closed`.
-    closed_bytes: usize,
-    total: Part,
-    left_out: u64,
 }
 
-impl Usage {
-    fn new(prefix: usize, depth: usize, separator: Vec<u8>) -> Self {
-        let (open, closed, total) = (Vec::new(), Vec::new(), Part::default());
-        Self { prefix, depth, separator, open, closed, closed_bytes: 0, total, left_out: 0 }
-    }
-
-    fn add(&mut self, key: &[u8], bytes: u64) {
-        let ends = self.ends(key);
-        let is_same = |(part, end): &(&Part, &usize)| part.name == key[..**end];
-        let same = self.open.iter().zip(&ends).take_while(is_same).count();
-        self.closed_bytes += self.open[same..].iter().map(|part| part.name.len()).sum::<usize>();
-        self.closed.extend(self.open.drain(same..));
-        for end in &ends[same..] {
-            self.open.push(Part { name: key[..*end].to_vec(), ..Part::default() });
-        }
-        for part in self.open.iter_mut().chain([&mut self.total]) {
-            part.keys += 1;
-            part.bytes += bytes;
-        }
-        if self.closed.len() > PARTS_MAX * 2 || self.closed_bytes > NAMES_MAX_BYTES * 2 {
-            self.keep_largest();
-        }
-    }
-
+impl Levels {
     /// For each subtree that contains a key, returns the position in the key at which the name of the subtree ends. The
     /// outermost subtree comes first.
     fn ends(&self, key: &[u8]) -> Vec<usize> {
@@ -164,6 +150,53 @@ impl Usage {
             ends.push(key.len());
         }
         ends
+    }
+}
+
+/// A subtree, or a single key that is not in a subtree.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Part {
+    name: Vec<u8>,
+    keys: u64,
+    bytes: u64,
+}
+
+/// The sizes of all subtrees so far. Keys arrive in sorted order, so only the last subtree of each level can still
+/// grow.
+struct Usage {
+    levels: Levels,
+    /// The last subtree of each level, which can still grow.
+    open: Vec<Part>,
+    closed: Vec<Part>,
+    /// Size of the names in `closed`.
+    closed_bytes: usize,
+    total: Part,
+    left_out: u64,
+}
+
+impl Usage {
+    fn new(prefix: usize, depth: usize, separator: Vec<u8>) -> Self {
+        let (open, closed, total) = (Vec::new(), Vec::new(), Part::default());
+        let levels = Levels { prefix, depth, separator };
+        Self { levels, open, closed, closed_bytes: 0, total, left_out: 0 }
+    }
+
+    fn add(&mut self, key: &[u8], bytes: u64) {
+        let ends = self.levels.ends(key);
+        let is_same = |(part, end): &(&Part, &usize)| part.name == key[..**end];
+        let same = self.open.iter().zip(&ends).take_while(is_same).count();
+        self.closed_bytes += self.open[same..].iter().map(|part| part.name.len()).sum::<usize>();
+        self.closed.extend(self.open.drain(same..));
+        for end in &ends[same..] {
+            self.open.push(Part { name: key[..*end].to_vec(), ..Part::default() });
+        }
+        for part in self.open.iter_mut().chain([&mut self.total]) {
+            part.keys += 1;
+            part.bytes += bytes;
+        }
+        if self.closed.len() > PARTS_MAX * 2 || self.closed_bytes > NAMES_MAX_BYTES * 2 {
+            self.keep_largest();
+        }
     }
 
     fn keep_largest(&mut self) {

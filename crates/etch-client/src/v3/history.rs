@@ -1,4 +1,4 @@
-//! etch-only methods: change history, archive status and request statistics.
+//! etch-only methods: change history, used space, limits, archive status and request statistics.
 //!
 //! Source:     history-api.md.
 
@@ -12,8 +12,9 @@ use super::error::Error;
 
 pub use proto::etch::{
     ArchiveBaseRequest, ArchiveBaseResponse, ArchiveStatusRequest, ArchiveStatusResponse, Change,
-    ChangesRequest, ChangesResponse, HeldBackClient, HeldBackResponse, MembersRequest,
-    MembersResponse, MomentRequest, MomentResponse, Place, TopRequest, TopResponse, Usage,
+    ChangesRequest, ChangesResponse, HeldBackClient, HeldBackResponse, ListLimitsRequest,
+    ListLimitsResponse, MembersRequest, MembersResponse, MomentRequest, MomentResponse, Place,
+    PrefixUse, SpaceRequest, SpaceResponse, SpaceSum, TopRequest, TopResponse, Usage,
 };
 
 impl Client {
@@ -31,6 +32,23 @@ impl Client {
     /// As for [`Self::changes`].
     pub async fn moment(&self, request: MomentRequest) -> Result<Option<MomentResponse>, Error> {
         self.for_store(request.v2).call_etch("/etch.History/Moment", request).await
+    }
+
+    /// Adds up one page of the space that live and old revisions take. Returns `None` if no endpoint
+    /// has this method.
+    ///
+    /// # Errors
+    /// As for [`Self::changes`].
+    pub async fn space(&self, request: SpaceRequest) -> Result<Option<SpaceResponse>, Error> {
+        self.call_etch("/etch.History/Space", request).await
+    }
+
+    /// Asks one member for the use of each limited prefix. Returns `None` if no endpoint has this method.
+    ///
+    /// # Errors
+    /// As for [`Self::changes`].
+    pub async fn list_limits(&self) -> Result<Option<ListLimitsResponse>, Error> {
+        self.call_etch("/etch.Limits/List", ListLimitsRequest {}).await
     }
 
     /// Asks one member for its archiving progress. Returns `None` if no endpoint is etch.

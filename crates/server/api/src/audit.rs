@@ -10,7 +10,7 @@ pub const NO_RESPONSE: &str = "ended without an answer";
 
 /// The methods that only read keys or the cluster's state. Any other one stays in a log without reads.
 /// That includes `Snapshot`, which takes every secret at once.
-const READS: [&str; 26] = [
+const READS: [&str; 27] = [
     "Range",
     "RangeStream",
     "Watch",
@@ -36,6 +36,7 @@ const READS: [&str; 26] = [
     "Events",
     "Changes",
     "Moment",
+    "Space",
     "Check",
 ];
 

@@ -7,6 +7,7 @@ pub(crate) mod election;
 pub(crate) mod health;
 pub(crate) mod kv;
 pub(crate) mod lease;
+pub(crate) mod limits;
 pub(crate) mod load;
 pub(crate) mod lock;
 pub(crate) mod login;

@@ -9,10 +9,12 @@ pub mod compaction_hashes;
 pub mod history;
 pub mod leasing;
 pub mod logins;
+pub mod prefix_limits;
 pub mod quota;
 pub mod raft_state;
 pub mod releases;
 pub(crate) mod request_id;
+pub mod space;
 pub mod stamps;
 pub mod state;
 pub mod stats;
@@ -35,6 +37,7 @@ use crate::shared::changes::Changes;
 use crate::shared::compaction_hashes::CompactionHashes;
 use crate::shared::leasing::Leasing;
 use crate::shared::logins::Logins;
+use crate::shared::prefix_limits::PrefixLimits;
 use crate::shared::quota::Quota;
 use crate::shared::raft_state::RaftState;
 use crate::shared::releases::Releases;
@@ -76,6 +79,8 @@ pub struct Shared {
     pub logins: Arc<Logins>,
     /// The space that the database uses.
     pub quota: Arc<Quota>,
+    /// The limits of prefixes, and their use.
+    pub prefix_limits: Arc<PrefixLimits>,
     /// The software releases that the other members run.
     pub releases: Arc<Releases>,
     /// The status and the queues of the continuous backup (*archive*) that `--archive-url` enables.
@@ -112,6 +117,7 @@ impl Shared {
         let watch = WatchHub::new(machine.store().current_revision(), tuning);
         let quota = Quota::new(local, options.quota_bytes);
         quota.measure(state.sizes());
+        let prefix_limits = PrefixLimits::new(machine, Arc::clone(&clock));
         let leasing = Leasing::new(raft.subscribe(), stopwatch());
         leasing.restored(&machine.leases());
         let releases = Releases::restore(state.view().as_ref(), machine.membership());
@@ -143,6 +149,7 @@ impl Shared {
             raft: Arc::new(raft),
             logins: Arc::new(logins),
             quota: Arc::new(quota),
+            prefix_limits: Arc::new(prefix_limits),
             releases: Arc::new(releases),
             watch: Arc::new(watch),
         }

@@ -97,6 +97,10 @@ macro_rules! table { ($reader:ident) => { $reader! {
     "etch.History" {
         Changes              Waiting      Store       Refused browse::changes          (KeyOrPrefix(1))              ["etch/changes"]
         Moment               Unary        Store       Refused browse::moment           (Cluster)                     ["etch/moment"]
+        Space                Waiting      Keys        Refused browse::space            (Prefix(1))                   ["etch/space"]
+    }
+    "etch.Limits" {
+        List                 Unary        Root        Refused limits::list             (Local)                       ["etch/limits"]
     }
     "etch.Archive" {
         Status               Unary        User        Served  archive::status          (Local)                       ["etch/archive"]

@@ -510,12 +510,16 @@ impl Handle {
     /// # Errors
     /// [`EtcdError::Timeout`] when no commit finishes in time, [`EtcdError::Stopped`].
     pub async fn database_image(&self) -> Result<Box<dyn SnapshotBody>, EtcdError> {
-        let shared = &self.inner.shared;
+        let view = self.commit_view().await?;
+        Ok(Box::new(PinnedBody::new(view, Arc::clone(&self.inner.shared))))
+    }
+
+    /// Commits what is applied to the database, and returns a view of that.
+    pub(crate) async fn commit_view(&self) -> Result<Arc<dyn backend::View>, EtcdError> {
         let (sender, receiver) = oneshot::channel();
         self.send(CaptureFor::Backup(sender));
         let view = timeout_at(self.deadline(), receiver).await.map_err(|_| EtcdError::Timeout)?;
-        let view = view.map_err(|_| EtcdError::Stopped)?;
-        Ok(Box::new(PinnedBody::new(view, Arc::clone(shared))))
+        view.map_err(|_| EtcdError::Stopped)
     }
 
     /// Waits until streams to clients must end, because the server or this member stops.

@@ -38,6 +38,7 @@ mod sizing;
 mod stalls;
 mod stored;
 mod table;
+mod teams;
 mod templates;
 mod typical;
 mod update_rate;

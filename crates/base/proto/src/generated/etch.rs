@@ -716,6 +716,46 @@ pub struct MomentResponse {
     #[prost(int64, tag = "5")]
     pub disordered: i64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SpaceRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// Whether to add up by writer, and not by key.
+    #[prost(bool, tag = "2")]
+    pub by_writer: bool,
+    /// The `next` of the previous page.
+    #[prost(message, optional, tag = "3")]
+    pub from: ::core::option::Option<Place>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SpaceResponse {
+    /// The same name may return on later pages.
+    #[prost(message, repeated, tag = "1")]
+    pub sums: ::prost::alloc::vec::Vec<SpaceSum>,
+    /// Absent on the last page.
+    #[prost(message, optional, tag = "2")]
+    pub next: ::core::option::Option<Place>,
+    /// What this member counts against its quota, and that quota; negative for none.
+    #[prost(uint64, tag = "3")]
+    pub quota_used_bytes: u64,
+    #[prost(int64, tag = "4")]
+    pub quota_bytes: i64,
+}
+/// Each revision counts with its share of its page in the database.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SpaceSum {
+    /// A key, or a writer such as `ann@10.0.0.7`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    /// Including deletes.
+    #[prost(uint64, tag = "2")]
+    pub revisions: u64,
+    #[prost(uint64, tag = "3")]
+    pub live_bytes: u64,
+    /// What a compaction would free.
+    #[prost(uint64, tag = "4")]
+    pub old_bytes: u64,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveStatusRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -835,6 +875,30 @@ pub struct HeldBackClient {
     pub outcome: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
     pub count: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLimitsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListLimitsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub prefixes: ::prost::alloc::vec::Vec<PrefixUse>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PrefixUse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// 0 if the prefix has no size limit.
+    #[prost(uint64, tag = "2")]
+    pub live_bytes: u64,
+    /// Written through all members, in the last five to ten seconds.
+    #[prost(uint64, tag = "3")]
+    pub bytes_per_second: u64,
+    /// The writes that wait at this member.
+    #[prost(uint64, tag = "4")]
+    pub waiting: u64,
+    /// Up to 16 writers that this member has delayed or refused in the last 15 s.
+    #[prost(string, repeated, tag = "5")]
+    pub held_writers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SearchRequest {

@@ -15,6 +15,7 @@ mod leases;
 mod members;
 mod rights;
 mod samples;
+mod space;
 mod v2_names;
 mod values;
 mod worker;
@@ -28,6 +29,7 @@ pub(crate) use members::{make_leader, members};
 pub(crate) use rights::{permitted, session};
 pub use samples::SAMPLE_INTERVAL;
 pub(crate) use samples::samples;
+pub(crate) use space::space;
 pub(crate) use values::{decode, history};
 
 use crate::call::Call;

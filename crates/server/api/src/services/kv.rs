@@ -6,8 +6,10 @@ use std::time::Instant;
 
 use apply::Response as Applied;
 use proto::etcdserverpb as pb;
+use runtime::Write;
 use types::{EtcdError, Revision};
 
+use super::limits;
 use crate::call::Call;
 use crate::error::Result;
 use crate::reply;
@@ -57,6 +59,7 @@ pub(crate) async fn put(call: &mut Call, request: pb::PutRequest) -> Result<pb::
     {
         check.await?;
     }
+    let _pass = limits::pass(call, Write::Put(&request)).await?;
     let _space = call.handle().check_space(apply::put_cost(&request)).await?;
     let done = call.propose(|entry| entry.put = Some(request)).await?;
     match (call.header_of(&done), done.response) {
@@ -88,6 +91,7 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     if let Some(check) = call.handle().key_memory_check(|| apply::Addition::of_txn(&request)) {
         check.await?;
     }
+    let _pass = limits::pass(call, Write::Txn(&request)).await?;
     let _space = call.handle().check_txn_space(&request).await?;
     if txn_memory::may_need_much(&request) {
         Box::pin(txn_memory::reserve(call, &request)).await?;

@@ -12,6 +12,7 @@
 mod calls;
 mod counted;
 mod families;
+mod prefixes;
 mod readings;
 mod services;
 

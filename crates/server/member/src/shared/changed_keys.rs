@@ -41,13 +41,18 @@ pub(crate) struct News {
     pub(crate) is_everything: bool,
 }
 
+/// Returns the exclusive end of the keys under a prefix; `None` if they have no end.
+pub(super) fn end_of(prefix: &[u8]) -> Option<Vec<u8>> {
+    // The range ends at the prefix with its last byte incremented. Trailing 0xff bytes cannot be
+    // incremented and are cut off.
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
+    Some([&prefix[..last], &[prefix[last] + 1]].concat())
+}
+
 impl ChangedKeys {
     pub(crate) fn new(prefixes: Vec<Vec<u8>>) -> Self {
         let with_end = |prefix: Vec<u8>| {
-            // The range ends at the prefix with its last byte incremented. Trailing 0xff bytes
-            // cannot be incremented and are cut off; if no byte remains, the range has no end.
-            let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
-            let end = last.map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
+            let end = end_of(&prefix);
             (prefix, end)
         };
         let prefixes = prefixes.into_iter().map(with_end).collect();

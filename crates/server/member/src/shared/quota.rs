@@ -32,6 +32,7 @@ pub struct Quota {
     /// The requests that raise the alarm for a refused write and are not applied yet, each with the
     /// size of its write.
     raises: Mutex<BTreeMap<RequestId, i64>>,
+    cause: Mutex<Option<String>>,
 }
 
 impl Quota {
@@ -46,6 +47,7 @@ impl Quota {
             used_bytes: 0.into(),
             refused_bytes: 0.into(),
             raises: Mutex::default(),
+            cause: Mutex::default(),
         }
     }
 
@@ -70,6 +72,15 @@ impl Quota {
         let quota = i128::from(self.limit_bytes);
         let size = i128::from(self.used_bytes()) + i128::from(cost);
         quota <= 0 || size * 100 < quota * i128::from(percent)
+    }
+
+    /// Names the prefix and the writer that take the most space, if the quota is nearly full.
+    pub fn cause(&self) -> Option<String> {
+        self.cause.lock().clone()
+    }
+
+    pub(crate) fn set_cause(&self, cause: Option<String>) {
+        *self.cause.lock() = cause;
     }
 
     /// Whether `machine` has a NOSPACE alarm for this member.

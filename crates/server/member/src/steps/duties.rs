@@ -1,5 +1,5 @@
 //! The step that does background work, such as expiring leases and compacting automatically. Each
-//! such task is a *duty* and has its own module. `proposer` and `timer` are helpers for the duties.
+//! such task is a *duty* and has its own module. `proposer`, `survey` and `timer` are their helpers.
 //!
 //! Invariants: a duty has a bounded number of proposals and queries in flight, and has no timer
 //!             while it is off or only waits for a state change. Each duty returns its next
@@ -18,8 +18,10 @@ mod leases;
 mod proposer;
 mod publish_member;
 mod quota_alarm;
+mod quota_cause;
 mod quota_compaction;
 mod restored;
+mod survey;
 mod timer;
 
 use std::sync::Arc;
@@ -45,6 +47,7 @@ use proposer::Proposer;
 pub use publish_member::Attributes;
 use publish_member::PublishMember;
 use quota_alarm::QuotaAlarm;
+use quota_cause::QuotaCause;
 use quota_compaction::QuotaCompaction;
 use restored::Admission;
 
@@ -65,6 +68,7 @@ pub struct Duties {
     cluster: ClusterDuties,
     compaction: Option<AutoCompaction>,
     quota: QuotaAlarm,
+    quota_cause: QuotaCause,
     quota_compaction: Option<QuotaCompaction>,
     promotion: Option<AutoPromotion>,
     joins: Joins,
@@ -98,6 +102,7 @@ impl Duties {
             cluster: ClusterDuties::new(settings, now),
             compaction: policies.retention.map(|retention| AutoCompaction::new(retention, now)),
             quota: QuotaAlarm::default(),
+            quota_cause: QuotaCause::default(),
             quota_compaction: policies.compacts_before_quota.then(|| QuotaCompaction::new(now)),
             promotion: (policies.promotes_learners || policies.is_automatic)
                 .then(|| AutoPromotion::new(shared)),
@@ -164,6 +169,7 @@ impl Step for Duties {
             self.cluster.run(shared, proposer, asker),
             self.compaction.as_mut().and_then(|duty| duty.run(shared, proposer)),
             if self.publish.is_done() { self.quota.run(shared, proposer) } else { None },
+            if self.publish.is_done() { self.quota_cause.run(shared) } else { None },
             match &mut self.quota_compaction {
                 Some(duty) => duty
                     .run(shared, proposer, host)

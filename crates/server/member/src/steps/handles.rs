@@ -36,6 +36,7 @@ macro_rules! type_of {
     (local) => { types::NodeId };
     (logins) => { Arc<shared::logins::Logins> };
     (options) => { Arc<crate::Options> };
+    (prefix_limits) => { Arc<shared::prefix_limits::PrefixLimits> };
     (quota) => { Arc<shared::quota::Quota> };
     (raft) => { Arc<shared::raft_state::RaftState> };
     (readers) => { Arc<crate::readers::Readers> };
@@ -59,7 +60,7 @@ handles! {
     FetchHandles: options;
     ApplyHandles: local, options, tuning, clock, stats, state, summary, raft, releases, quota,
         leasing, logins, ids, watch, archiving, changes, changed_keys, closing, readers,
-        owes_snapshot;
+        owes_snapshot, prefix_limits;
     FlushHandles: options, tuning, clock, stats, state, releases, quota, changes;
     SnapshotsHandles: options, tuning, clock, stats, raft;
     CompactHandles: options, clock, stats, state, readers, compaction_hashes, watch;

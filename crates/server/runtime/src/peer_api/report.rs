@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use diagnosis::{ELECTION_WINDOW, Follower, Report, SnapshotFailure, Syncs};
+use diagnosis::{ELECTION_WINDOW, Follower, HeldPrefix, Report, SnapshotFailure, Syncs};
 use peers::stats::Transfers;
 use v2auth::paths::{ROLES, entry};
 use v2auth::{GUEST, KeyAccess, Role};
@@ -12,6 +12,8 @@ use crate::handle::{Handle, Status};
 
 /// Connected peers send messages, and rejected peers retry, at shorter intervals than this.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// A report names this many limited prefixes. `etcdctl limit list` shows all.
+const HELD_PREFIXES_MAX: usize = 20;
 
 impl Handle {
     /// Takes a reading of the log syncs, and returns their recent mean in milliseconds. The more
@@ -79,11 +81,23 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         has_archive: handle.options().archive.is_some(),
         has_open_v2,
         key_memory_percent: handle.key_memory().percent(),
+        quota_cause: handle.inner().shared.quota.cause(),
+        held_prefixes: held_prefixes(handle),
         skips_syncs: handle.options().no_sync,
         forces_new_cluster: handle.options().policies.has_force_flag,
         snapshot_failures: snapshot_failures(handle),
         unready: handle.why_unready(),
     }
+}
+
+fn held_prefixes(handle: &Handle) -> Vec<HeldPrefix> {
+    let held = handle.prefix_usage().into_iter().filter(|usage| !usage.held_writers.is_empty());
+    held.take(HELD_PREFIXES_MAX)
+        .map(|usage| HeldPrefix {
+            prefix: usage.prefix.escape_ascii().to_string(),
+            writers: usage.held_writers,
+        })
+        .collect()
 }
 
 fn snapshot_failures(handle: &Handle) -> Vec<SnapshotFailure> {

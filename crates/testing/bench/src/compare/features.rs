@@ -112,7 +112,7 @@ fn cost(run: &Run, with: &Settings, without: &Settings, rate: Option<u32>) -> Sa
     })
 }
 
-fn cpu_ratio(with: Sample, without: Sample) -> Result<Sample> {
+pub(super) fn cpu_ratio(with: Sample, without: Sample) -> Result<Sample> {
     let cpu = |sample: &Sample| {
         let cpu = sample.metrics.get(&Metric::ServerCpuUs).copied();
         cpu.with_context(|| format!("no response within the window {:?}", sample.notes))

@@ -13,7 +13,7 @@ use super::paths::{self, connections, growth, lists};
 use super::run::{Run, Samples};
 use super::{
     beyond_memory, dns, failover, features, files, history, kubernetes, lost_leases, maintenance,
-    proxy, scale, sizing, stalls, stored, templates, typical, update_rate,
+    proxy, scale, sizing, stalls, stored, teams, templates, typical, update_rate,
 };
 use crate::load::{Kind, Load};
 
@@ -239,6 +239,9 @@ const FEATURES: &[Row] = &[
     other("archive-300", "the same for an archive", |run| features::archive(run, Some(300))),
     other("archive", "put with and without an archive", |run| features::archive(run, None)),
     other("replay", "restore of --keys archived puts", features::replay),
+    other("limits", "put with and without 1,000 limits", teams::limits),
+    other("limited-flood", "put beside a flood of a limited prefix", teams::limited_flood),
+    other("du-history", "du --history of --keys revisions, and puts meanwhile", teams::du_history),
 ];
 
 const fn row(name: &'static str, title: &'static str, work: Work) -> Row {

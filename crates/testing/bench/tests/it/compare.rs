@@ -92,6 +92,14 @@ fn the_author_archive_and_replay_benchmarks_report_their_costs() {
 }
 
 #[test]
+fn the_benchmarks_of_limits_report_their_ratios() {
+    let value = measure("--only limits,limited-flood,du-history --keys 10 --window 0.1");
+    assert!(value("limits", 0, "CpuWithOverWithout") > 0.0);
+    assert!(value("limited-flood", 0, "p99 over quiet") > 0.0);
+    assert!(value("du-history", 0, "growth") > 0.0);
+}
+
+#[test]
 fn the_history_benchmark_compares_a_short_history_with_a_long_one() {
     let value = measure("--only history --keys 100");
     assert!(value("history", 0, "sparse: growth") > 0.0 && value("history", 0, "v2: growth") > 0.0);

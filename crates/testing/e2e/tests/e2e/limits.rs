@@ -1,4 +1,4 @@
-//! A member under overload, or short of memory, connections or file descriptors.
+//! A member under overload, or short of memory, connections or file descriptors; and the limits of prefixes.
 
 #[cfg(feature = "real")]
 mod file_descriptors;
@@ -18,6 +18,8 @@ pub(crate) mod memory;
 mod memory_limit;
 #[cfg(feature = "slow")]
 mod overload;
+#[cfg(feature = "real")]
+mod prefixes;
 #[cfg(feature = "slow")]
 mod stalled_connections;
 #[cfg(feature = "slow")]

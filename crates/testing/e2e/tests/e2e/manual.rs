@@ -5,6 +5,8 @@ mod compatibility_page;
 mod examples;
 mod quickstart;
 mod reference;
+#[cfg(feature = "slow")]
+mod share_guide;
 #[cfg(feature = "real")]
 mod tls_guide;
 mod tutorial;

@@ -36,12 +36,16 @@ pub(super) async fn read(client: &Client) -> Result<Access, Stop> {
 async fn read_once(client: &Client) -> Result<Access, Error> {
     let role =
         async |name: String| Ok::<_, Error>((name.clone(), permissions(client, &name).await?));
-    let names = client.role_list(pb::AuthRoleListRequest {}).await?.roles;
+    // The role that stores the limits of prefixes gives no access, and must survive a prune.
+    let is_access = |role: &String| role != prefix_limits::ROLE;
+
+    let names =
+        client.role_list(pb::AuthRoleListRequest {}).await?.roles.into_iter().filter(is_access);
     let roles = stream::iter(names).map(role).buffered(READS_AT_ONCE).try_collect().await?;
 
     let user = async |name: String| {
         let response = client.user_get(pb::AuthUserGetRequest { name: name.clone() }).await?;
-        Ok::<_, Error>((name, response.roles.into_iter().collect()))
+        Ok::<_, Error>((name, response.roles.into_iter().filter(is_access).collect()))
     };
     let names = client.user_list(pb::AuthUserListRequest {}).await?.users;
     let users = stream::iter(names).map(user).buffered(READS_AT_ONCE).try_collect().await?;

@@ -92,6 +92,13 @@ pub(super) fn target(stored: &Access, file: &Access, extras: Extras) -> Result<A
         ));
     }
 
+    if file.roles.contains_key(prefix_limits::ROLE) {
+        return Err(format!(
+            "the role {} is reserved for `etcdctl limit`; remove it from the file",
+            prefix_limits::ROLE
+        ));
+    }
+
     // etcd needs the user and the role `root` while auth is on, so no file has to list them.
     let mut target = stored.clone();
     if extras == Extras::Deleted {

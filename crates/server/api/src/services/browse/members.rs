@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 
-use diagnosis::{Examination, Observation};
+use diagnosis::{Examination, Observation, Report};
 use futures_util::future::join_all;
 use proto::etch as pb;
 use runtime::{ArchiveProgress, Certificate, Handle, PeerStatus, Silence};
@@ -17,7 +17,13 @@ use crate::error::{Error, Result};
 pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb::MembersResponse> {
     let (mut examination, began) = (Examination::default(), Instant::now());
     loop {
-        let (mut cluster, observed) = survey(call.handle()).await;
+        let (mut cluster, mut observed) = survey(call.handle()).await;
+        if call.still_may(|may| may.root()).is_err() {
+            for observation in observed.values_mut() {
+                observation.report = observation.report.take().map(Report::without_names);
+            }
+        }
+
         match examination.assess(&mut cluster, &observed, began.elapsed()) {
             Some(interval) => tokio::time::sleep(interval).await,
             None => return Ok(cluster),

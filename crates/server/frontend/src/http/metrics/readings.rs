@@ -4,11 +4,12 @@
 use std::sync::Arc;
 
 use peers::stats::{Counter, PeerStats, Transfers};
-use runtime::{ArchiveStatus, Handle, Status, WatchStats};
+use runtime::{ArchiveStatus, Handle, PrefixUsage, Status, WatchStats};
 use types::{NodeId, Revision};
 
 use super::as_f64;
 use super::families::{Families, Observed};
+use super::prefixes::add_prefixes;
 
 /// Everything that `/metrics` reports except the counters of the HTTP and gRPC endpoints.
 pub(crate) struct Readings {
@@ -30,6 +31,7 @@ pub(crate) struct Readings {
     pub(super) watches: WatchStats,
     pub(super) open_reads: usize,
     pub(super) held_back: shares::Counts,
+    pub(super) prefixes: Vec<PrefixUsage>,
     pub(super) server_version: String,
     pub(super) archive: Option<ArchiveStatus>,
     pub(super) peers: Vec<Peer>,
@@ -105,6 +107,7 @@ impl Readings {
             watches: handle.watch_stats(),
             open_reads: handle.open_reads(),
             held_back: handle.shares().held_back(),
+            prefixes: handle.prefix_usage(),
             server_version: server_version.to_owned(),
             archive: handle.archive_status(),
             peers: peers.collect(),
@@ -122,6 +125,7 @@ impl Readings {
         self.add_watches(families);
         self.add_alarms(families);
         self.add_held_back(families);
+        add_prefixes(families, &self.prefixes);
         let name = "etcd_debugging_auth_revision";
         families.gauge(name, "Revision of users and roles.", as_f64(self.auth_revision));
         let help = "Internal errors that the process has survived.";

@@ -41,6 +41,7 @@ fn readings() -> Readings {
         network_bytes: Some((11, 12)),
     };
     Readings {
+        prefixes: Vec::new(),
         archive: None,
         status,
         compact_revision: Revision(-1),

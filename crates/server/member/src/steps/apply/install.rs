@@ -134,6 +134,7 @@ impl Apply {
         shared.leasing.restored(&new.machine.leases());
         shared.logins.reset(&new.machine);
         shared.quota.snapshot_installed(&new.machine);
+        shared.prefix_limits.snapshot_installed(&new.machine);
         if let Some(changed_keys) = shared.changed_keys.get() {
             changed_keys.everything_changed();
         }

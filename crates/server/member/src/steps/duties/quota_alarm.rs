@@ -22,7 +22,7 @@ use crate::shared::quota::Quota;
 use crate::steps::handles::DutiesHandles;
 
 /// The share of the quota, in percent, at which the member warns.
-const WARN_PERCENT: i64 = 80;
+pub(super) const WARN_PERCENT: i64 = 80;
 /// The share of the quota, in percent, below which the alarm is disarmed. It is well below 100, so
 /// that the next few writes do not raise the alarm again.
 pub(super) const DISARM_PERCENT: i64 = 90;

@@ -9,7 +9,6 @@
 //! Source:     docs/decisions/0077-compact-before-quota.md.
 
 mod packing;
-mod survey;
 
 use std::time::{Duration, Instant};
 
@@ -20,12 +19,12 @@ use types::{Bucket, EtcdError, Revision};
 
 use super::proposer::{Pending, Proposer};
 use super::quota_alarm::DISARM_PERCENT;
+use super::survey::{Loss, Survey};
 use crate::host::Host;
 use crate::message::{Message, ToFlush};
 use crate::shared::state::Urgency;
 use crate::steps::handles::DutiesHandles;
 use packing::Packing;
-use survey::{Loss, Survey};
 
 /// How long a compaction waits for this member's watchers to read what it would delete.
 const WATCHERS_TIMEOUT: Duration = Duration::from_secs(1);

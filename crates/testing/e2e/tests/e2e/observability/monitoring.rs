@@ -38,6 +38,13 @@ fn every_metric_in_the_dashboard_and_alerts_exists() {
     let alarm = r#"{"action":"ACTIVATE","memberID":"5","alarm":"NOSPACE"}"#;
     http::request(cluster.member(0).client(), "POST", "/v3/maintenance/alarm", &[], alarm)
         .expect("a reply");
+    e2e::Etcdctl::ours(cluster.endpoints()).ok(&[
+        "limit",
+        "set",
+        "k",
+        "--rate=1MB/s",
+        "--size=1MB",
+    ]);
     let metrics = metrics::page(cluster.member(0).client());
     #[cfg(feature = "real")]
     promtool::parses(&metrics);

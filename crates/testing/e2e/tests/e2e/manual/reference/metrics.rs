@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use e2e::etcd::START_TIMEOUT;
-use e2e::{Authority, Cluster, Program, TempDir, http};
+use e2e::{Authority, Cluster, Etcdctl, Program, TempDir, http};
 
 use super::{ROOT, check_page, code, row, table_head};
 
@@ -46,6 +46,7 @@ fn the_page_is_up_to_date() {
     let directory = TempDir::new("reference");
     let cluster = start(&directory);
     let member = cluster.member(0).client();
+    Etcdctl::ours(cluster.endpoints()).ok(&["limit", "set", "k", "--rate=1MB/s", "--size=1MB"]);
     for (method, path, body) in [
         ("POST", "/v3/kv/put", r#"{"key":"aw=="}"#),
         (

@@ -1,4 +1,4 @@
-//! Estimates how much space a compaction at each revision would free, from a sample of the rows.
+//! Samples the rows, to estimate what takes their space, and how much of it a compaction would free.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -11,6 +11,7 @@ use mvcc::kv::KvView;
 use types::{Bucket, RevKey, Revision};
 
 use crate::shared::history::{ViewSource, read_error};
+use crate::shared::space::author_name;
 use crate::shared::state::State;
 
 /// How many samples are taken from a database that has reached its quota. With this many, the
@@ -21,6 +22,8 @@ const SAMPLES: u64 = 16_384;
 const BATCH_BYTES: u64 = 4 << 20;
 /// The size of a row's header in its page.
 const ROW_HEADER_BYTES: usize = 16;
+/// A sample keeps this much of a key, so that long keys do not fill the memory or the log.
+const KEY_BYTES_MAX: usize = 128;
 
 /// One scan of the committed rows, which estimates how much space a compaction at each revision
 /// would free. It runs in batches, and holds no read view of the database between them.
@@ -42,6 +45,16 @@ pub(super) struct Survey {
     /// The sampled rows that a compaction could delete. When the pass ends, they are sorted by
     /// `freed_at`.
     samples: Vec<Sample>,
+    /// All sampled rows, the oldest first; only after [`Survey::with_rows`].
+    rows: Option<Vec<SampledRow>>,
+}
+
+/// A row that stands for `bytes` of the database.
+pub(super) struct SampledRow {
+    /// The key, up to [`KEY_BYTES_MAX`].
+    pub(super) key: Vec<u8>,
+    pub(super) written_at: Revision,
+    pub(super) bytes: u64,
 }
 
 struct Sample {
@@ -73,7 +86,17 @@ impl Survey {
             row_bytes: 0,
             strides: 0,
             samples: vec![],
+            rows: None,
         }
+    }
+
+    /// Like [`Survey::new`], but also keeps the sampled rows.
+    pub(super) fn with_rows(bytes: u64) -> Self {
+        Self { rows: Some(Vec::new()), ..Self::new(bytes) }
+    }
+
+    pub(super) fn rows(&self) -> &[SampledRow] {
+        self.rows.as_deref().unwrap_or_default()
     }
 
     /// Reads the next batch, and returns whether the pass has ended.
@@ -102,6 +125,14 @@ impl Survey {
             ControlFlow::Continue(())
         });
         scanned.map_err(|error| read_error(&error))?;
+
+        if let Some(kept) = &mut self.rows {
+            kept.extend(rows.iter().map(|(key, revision, bytes)| SampledRow {
+                key: key[..key.len().min(KEY_BYTES_MAX)].to_vec(),
+                written_at: revision.main,
+                bytes: *bytes,
+            }));
+        }
 
         // The store's key index knows which compaction would delete each sampled row. Live rows are
         // left out.
@@ -172,7 +203,8 @@ impl Survey {
         let mut writers = BTreeMap::<String, u64>::new();
         let freed = |sample: &&Sample| sample.freed_at <= to && sample.written_at < to;
         for sample in self.samples.iter().filter(freed) {
-            *writers.entry(name(author_of(sample.written_at)?)).or_default() += sample.bytes;
+            *writers.entry(author_name(&author_of(sample.written_at)?)).or_default() +=
+                sample.bytes;
         }
         let bytes: u64 = writers.values().sum();
         let (writer, most) =
@@ -188,12 +220,6 @@ impl Survey {
             top_writer: (writer, most * 100 / bytes.max(1)),
         })
     }
-}
-
-fn name(author: Authorship) -> String {
-    let parts = [author.user, author.certificate, author.address];
-    let known: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
-    if known.is_empty() { "unknown".to_owned() } else { known.join("@") }
 }
 
 #[cfg(test)]

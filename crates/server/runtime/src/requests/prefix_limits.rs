@@ -1,0 +1,155 @@
+//! Delays or refuses the writes under a limited prefix, before they are proposed.
+//!
+//! Source:     docs/decisions/0084-limits-for-prefixes.md.
+
+use std::time::Duration;
+
+use member::shared::prefix_limits::{Claim, Pass, PrefixLimits, PrefixUsage, Refusal, Write};
+use tokio::time::{Instant, sleep, timeout_at};
+use types::EtcdError;
+
+use crate::handle::Handle;
+
+/// The longest sleep of a waiting write, after which it sees a changed limit.
+const POLL_MAX: Duration = Duration::from_millis(100);
+/// How often a write looks whether those in flight have left room for it.
+const IN_FLIGHT_POLL: Duration = Duration::from_millis(5);
+/// The writes that wait for one prefix may take this part of the memory limit, up to the size below.
+/// That is a small part of the memory for requests, which other prefixes need too.
+const WAITING_DIVISOR: usize = 128;
+const WAITING_BYTES_MAX: usize = 4 << 20;
+
+/// Why a write under a limited prefix has failed. Nothing of it was proposed.
+#[derive(Debug)]
+pub enum LimitError {
+    /// A limit refuses it.
+    Refused(Refusal),
+    /// The member could not catch up, to tell whether the write fits.
+    Failed(EtcdError),
+}
+
+impl Handle {
+    /// Returns the use of each limited prefix.
+    #[must_use]
+    pub fn prefix_usage(&self) -> Vec<PrefixUsage> {
+        self.limits().usage()
+    }
+
+    /// Lets a write pass if that needs neither a wait nor a look at the keys.
+    ///
+    /// # Errors
+    /// The claims for [`Handle::wait_for_limits`].
+    #[inline]
+    pub fn pass_limits(&self, write: Write<'_>) -> Result<Pass, Vec<Claim>> {
+        let claims = self.limits().claims(write);
+        if claims.is_empty() {
+            return Ok(Pass::default());
+        }
+
+        let now = self.limits().now();
+        if claims.iter().all(|claim| claim.is_free(now)) {
+            Ok(Pass::new(claims))
+        } else {
+            Err(claims)
+        }
+    }
+
+    /// Waits until all limits of a write let it pass. `writer` is the name under which it is reported.
+    ///
+    /// # Errors
+    /// See [`LimitError`].
+    pub async fn wait_for_limits(
+        &self,
+        write: Write<'_>,
+        mut claims: Vec<Claim>,
+        writer: &str,
+        deadline: Option<Instant>,
+    ) -> Result<Pass, LimitError> {
+        // A client that times out cannot know whether its write happened. So a fifth of its time is
+        // left for the write itself, or for the refusal.
+        let began = Instant::now();
+        let timeout = self.options().timing.request_timeout();
+        let until = began + deadline.map_or(timeout, |at| timeout.min(at - began)) / 5 * 4;
+
+        // A write that cannot fit must not wait to learn that.
+        self.check_sizes(write, &mut claims, writer, until).await?;
+
+        // The write waits in the line of its slowest limit only. In any other line, it would delay
+        // writes that this limit does not cover, such as those of a parent prefix.
+        let now = self.limits().now();
+        let delays = claims.iter().map(|claim| (claim.account.delay_in_line(now), claim));
+        let (delay, slowest) = match delays.max_by_key(|(delay, _)| *delay) {
+            Some((delay, claim)) if !delay.is_zero() => (delay, claim.clone()),
+            _ => return Ok(Pass::new(claims)),
+        };
+        let refuse =
+            || LimitError::Refused(slowest.account.refuse_for_rate(writer, self.limits().now()));
+        if delay > until - Instant::now() {
+            return Err(refuse());
+        }
+
+        let memory_bytes = (self.memory_limit_bytes() / WAITING_DIVISOR).min(WAITING_BYTES_MAX);
+        let _waiter = slowest.wait(writer, memory_bytes as u64, now).ok_or_else(refuse)?;
+        let in_turn = async {
+            let turn = slowest.account.turn.lock().await;
+            self.wait_for_rates(&claims).await;
+            turn
+        };
+
+        // The turn lasts until the pass counts, or the next write would use the same bytes.
+        let _turn = timeout_at(until, in_turn).await.map_err(|_| refuse())?;
+        self.check_sizes(write, &mut claims, writer, until).await?;
+        Ok(Pass::new(claims))
+    }
+
+    async fn wait_for_rates(&self, claims: &[Claim]) {
+        loop {
+            let now = self.limits().now();
+            let delay =
+                claims.iter().map(|claim| claim.account.delay(now)).max().unwrap_or_default();
+            if delay.is_zero() {
+                return;
+            }
+            sleep(delay.min(POLL_MAX)).await;
+        }
+    }
+
+    /// Measures the growth of each claim, and returns once all fit.
+    async fn check_sizes(
+        &self,
+        write: Write<'_>,
+        claims: &mut [Claim],
+        writer: &str,
+        until: Instant,
+    ) -> Result<(), LimitError> {
+        let mut has_caught_up = false;
+        loop {
+            self.with_machine(|machine| {
+                for claim in &mut *claims {
+                    let growth = write.growth(claim.account.prefix(), machine.store());
+                    claim.growth = growth.max(0).unsigned_abs();
+                }
+            })
+            .await;
+            let Some(claim) = claims.iter().find(|claim| !claim.fits()) else { return Ok(()) };
+
+            if !has_caught_up {
+                // Another member may have acknowledged a delete, or a higher limit.
+                self.linearize().await.map_err(LimitError::Failed)?;
+                has_caught_up = true;
+            } else if claim.may_fit() && Instant::now() < until {
+                // The writes in flight decide. They may fail, or be counted already.
+                sleep(IN_FLIGHT_POLL).await;
+            } else {
+                return Err(LimitError::Refused(
+                    claim.account.refuse_for_size(writer, self.limits().now()),
+                ));
+            }
+        }
+    }
+
+    #[inline]
+    fn limits(&self) -> &PrefixLimits {
+        &self.inner().shared.prefix_limits
+    }
+}
