@@ -58,8 +58,14 @@ async fn streams_reconnect_after_a_network_partition() {
     until(|| !a.transport.has_streams(b.id) && !b.transport.has_streams(a.id)).await;
     until(|| a.transport.active_since(b.id).is_none()).await;
     until(|| a.node.with(|seen| seen.unreachable.contains(&b.id))).await;
-    a.transport.send(vec![a.message(&b, MessageType::Vote, 1)]);
-    until(|| a.transport.stats()[0].1.send_failures.value() > 0).await;
+
+    // One of the two streams may not have noticed yet. A message that is written to it counts as sent.
+    let stats = Arc::clone(&a.transport.stats()[0].1);
+    while stats.send_failures.value() == 0 {
+        let sent = stats.sent_messages.value();
+        a.transport.send(vec![a.message(&b, MessageType::Vote, 1)]);
+        until(|| stats.send_failures.value() > 0 || stats.sent_messages.value() > sent).await;
+    }
 
     cut.send_replace(true);
     until(connected).await;
