@@ -109,6 +109,6 @@ pub(crate) static PROGRAM: Program = Program {
             ETCDCTL_API=2 selects the keys and users of v2; commands that need those of v3 then fail.\n   \
             `etcdctl help COMMAND` also describes the commands that only v3 has:\n   \
             alarm, apply, archive, check, compaction, console, defrag, del, diff, doctor, downgrade,\n   \
-            du, elect, endpoint, export, history, lease, lock, make-mirror, man, move-leader, put,\n   \
-            revert, service, snapshot, template, top, txn, upgrade, version, wait.\n",
+            du, elect, endpoint, export, history, lease, limit, lock, make-mirror, man, move-leader,\n   \
+            put, revert, service, snapshot, template, top, txn, upgrade, version, wait.\n",
 };

@@ -12,5 +12,5 @@ mod limit;
 mod prefixes;
 
 pub use bucket::Bucket;
-pub use limit::{LIMITS_MAX, Limit, ROLE};
+pub use limit::{LIMITS_MAX, Limit, ROLE, StoredLimit, limits_in};
 pub use prefixes::Prefixes;

@@ -1,6 +1,6 @@
 //! A limit, and its form as a permission.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 /// The role whose permissions are the limits.
@@ -12,7 +12,7 @@ pub const LIMITS_MAX: usize = 1000;
 const KEY_PREFIX: &[u8] = b"\0etch-limit ";
 
 /// What may be written under a prefix.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Limit {
     /// Bytes per second.
     pub rate: Option<NonZeroU64>,
@@ -20,71 +20,81 @@ pub struct Limit {
     pub size: Option<NonZeroU64>,
 }
 
-impl Limit {
-    /// Returns the `key` and `range_end` of the permission that stores this limit.
+/// A limit as one permission stores it.
+///
+/// No call replaces a permission, so a change adds the new one before it removes the old one. Of the
+/// permissions of one prefix, the greatest holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StoredLimit<'a> {
+    /// The limited prefix.
+    pub prefix: &'a [u8],
+    /// One more than that of the limit which it replaces.
+    pub version: u64,
+    /// The limit.
+    pub limit: Limit,
+}
+
+impl<'a> StoredLimit<'a> {
+    /// Returns the `key` and `range_end` of the permission.
     #[must_use]
-    pub fn encode(self, prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
-        let [rate, size] = [self.rate, self.size].map(|number| number.map_or(0, NonZeroU64::get));
+    pub fn encode(self) -> (Vec<u8>, Vec<u8>) {
+        let Self { prefix, version, limit } = self;
+        let [rate, size] = [limit.rate, limit.size].map(|number| number.map_or(0, NonZeroU64::get));
         let key = [KEY_PREFIX, prefix].concat();
-        let range_end = [&key[..], format!("\0 rate={rate} size={size}").as_bytes()].concat();
+        let numbers = format!("\0 version={version} rate={rate} size={size}");
+        let range_end = [&key[..], numbers.as_bytes()].concat();
         (key, range_end)
     }
 
-    /// Returns the prefix and the limit in a permission, or `None` if it has none.
+    /// Returns `None` if the permission is not a limit.
     #[must_use]
-    pub fn decode<'a>(key: &'a [u8], range_end: &[u8]) -> Option<(&'a [u8], Self)> {
+    pub fn decode(key: &'a [u8], range_end: &[u8]) -> Option<Self> {
         let prefix = key.strip_prefix(KEY_PREFIX)?;
         let numbers = str::from_utf8(range_end.strip_prefix(key)?).ok()?;
-        let (rate, size) = numbers.strip_prefix("\0 rate=")?.split_once(" size=")?;
+        let (version, numbers) = numbers.strip_prefix("\0 version=")?.split_once(" rate=")?;
+        let (rate, size) = numbers.split_once(" size=")?;
 
         let number = |text: &str| text.parse().ok().map(NonZeroU64::new);
-        Some((prefix, Self { rate: number(rate)?, size: number(size)? }))
+        let limit = Limit { rate: number(rate)?, size: number(size)? };
+        Some(Self { prefix, version: version.parse().ok()?, limit })
     }
+}
 
-    /// Returns the limits in the permissions of [`ROLE`], by prefix.
-    ///
-    /// A change adds the new permission before it removes the old one. Meanwhile the lower numbers hold.
-    pub fn all<'a>(
-        permissions: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-    ) -> BTreeMap<Vec<u8>, Self> {
-        let lower = |one: Option<NonZeroU64>, other| one.into_iter().chain(other).min();
+/// Returns the limits that hold, by prefix, from the permissions of [`ROLE`].
+pub fn limits_in<'a>(
+    permissions: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+) -> BTreeMap<Vec<u8>, Limit> {
+    let stored = permissions.filter_map(|(key, range_end)| StoredLimit::decode(key, range_end));
 
-        let mut limits = BTreeMap::<Vec<u8>, Self>::new();
-        for (prefix, limit) in
-            permissions.filter_map(|(key, range_end)| Self::decode(key, range_end))
-        {
-            let known = limits.entry(prefix.to_vec()).or_default();
-            *known =
-                Self { rate: lower(known.rate, limit.rate), size: lower(known.size, limit.size) };
-        }
-        limits
+    // The greatest of each prefix comes last, and replaces the others.
+    let mut limits = BTreeMap::new();
+    for StoredLimit { prefix, limit, .. } in BTreeSet::from_iter(stored) {
+        limits.insert(prefix.to_vec(), limit);
     }
+    limits
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn limit(rate: u64, size: u64) -> Limit {
-        Limit { rate: NonZeroU64::new(rate), size: NonZeroU64::new(size) }
+    fn stored(prefix: &[u8], version: u64, rate: u64) -> StoredLimit<'_> {
+        StoredLimit { prefix, version, limit: Limit { rate: NonZeroU64::new(rate), size: None } }
     }
 
     #[test]
     fn the_stored_form_is_fixed() {
-        let (key, range_end) = limit(200, 0).encode(b"/ml/");
+        let (key, range_end) = stored(b"/ml/", 1, 200).encode();
         assert_eq!(key, b"\0etch-limit /ml/");
-        assert_eq!(range_end, b"\0etch-limit /ml/\0 rate=200 size=0");
+        assert_eq!(range_end, b"\0etch-limit /ml/\0 version=1 rate=200 size=0");
     }
 
     #[test]
-    fn the_lower_of_two_limits_holds_and_other_permissions_are_ignored() {
-        let prefix = b"\xff\0 rate=1 size=1";
-        let stored = [
-            limit(5, 0).encode(prefix),
-            limit(7, 9).encode(prefix),
-            (b"a".to_vec(), b"b".to_vec()),
-        ];
-        let limits = Limit::all(stored.iter().map(|(key, end)| (&key[..], &end[..])));
-        assert_eq!(limits, [(prefix.to_vec(), limit(5, 9))].into());
+    fn the_latest_version_holds_and_other_permissions_are_ignored() {
+        let prefix = b"\xff\0 version=1 rate=1 size=1";
+        let [new, old] = [stored(prefix, 10, 5), stored(prefix, 9, 7)];
+        let permissions = [new.encode(), old.encode(), (b"a".to_vec(), b"b".to_vec())];
+        let limits = limits_in(permissions.iter().map(|(key, end)| (&key[..], &end[..])));
+        assert_eq!(limits, [(prefix.to_vec(), new.limit)].into());
     }
 }

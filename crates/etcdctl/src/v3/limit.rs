@@ -6,7 +6,7 @@
 
 mod list;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use cli::{Call, Command, Flag, Kind, Stop, caveat, escape, human_size};
@@ -17,7 +17,7 @@ use etch_client::etcdserverpb::{
 };
 use etch_client::history::ListLimitsResponse;
 use etch_client::{Client, Reason};
-use prefix_limits::{LIMITS_MAX, Limit, ROLE};
+use prefix_limits::{LIMITS_MAX, Limit, ROLE, StoredLimit};
 
 use super::each_member::EachMember;
 use super::session::{self, BAD_ARGUMENTS, FAILED, Session, UNMET, failed};
@@ -59,18 +59,18 @@ fn set(call: &Call) -> Result<(), Stop> {
     }
 
     session::run(call, async |session: Session| {
-        let stored = permissions(&session.client).await?;
-        let all = limits_in(&stored);
-        if all.len() >= LIMITS_MAX && !all.contains_key(prefix) {
+        let before = permissions(&session.client).await?;
+        let old = versions(&before, prefix).max();
+        if old.is_none() && limits_in(&before).len() >= LIMITS_MAX {
             return Err(Stop::error(
                 FAILED,
                 format!("{LIMITS_MAX} prefixes have a limit already; remove one"),
             ));
         }
 
-        let old = all.get(prefix).copied().unwrap_or_default();
-        let limit = Limit { rate: rate.unwrap_or(old.rate), size: size.unwrap_or(old.size) };
-        replace(&session, &stored, prefix, limit).await?;
+        let kept = old.map(|it| it.limit).unwrap_or_default();
+        let limit = Limit { rate: rate.unwrap_or(kept.rate), size: size.unwrap_or(kept.size) };
+        replace(&session, &before, prefix, limit).await?;
 
         // The limit is stored, so a failure here only loses a warning.
         drop(ask_members(&session).await);
@@ -81,12 +81,12 @@ fn set(call: &Call) -> Result<(), Stop> {
 fn remove(call: &Call) -> Result<(), Stop> {
     let prefix = prefix(call)?;
     session::run(call, async |session: Session| {
-        let stored = permissions(&session.client).await?;
-        if !limits_in(&stored).contains_key(prefix) {
+        let before = permissions(&session.client).await?;
+        if versions(&before, prefix).next().is_none() {
             let stop = Stop::error(FAILED, format!("\"{}\" has no limit", escape(prefix)));
             return Err(stop.with_hint("`etcdctl limit list` shows the prefixes"));
         }
-        replace(&session, &stored, prefix, Limit::default()).await
+        replace(&session, &before, prefix, Limit::default()).await
     })
 }
 
@@ -107,10 +107,9 @@ fn amount(call: &Call, flag: &str, suffix: &str) -> Result<Option<Option<NonZero
         return Ok(Some(None));
     }
 
-    let bytes = text
-        .strip_suffix(suffix)
-        .and_then(|size| parse_size::parse_size(size).ok())
-        .and_then(NonZeroU64::new);
+    // A small `b` may mean bits.
+    let amount = text.strip_suffix(suffix).filter(|amount| !amount.ends_with('b'));
+    let bytes = amount.and_then(|it| parse_size::parse_size(it).ok()).and_then(NonZeroU64::new);
     let invalid = || {
         format!(
             "invalid --{flag} {text:?}: expected at least one byte, as in 200kB{suffix} or 1.5GiB{suffix}, or none"
@@ -119,41 +118,36 @@ fn amount(call: &Call, flag: &str, suffix: &str) -> Result<Option<Option<NonZero
     bytes.map(|bytes| Some(Some(bytes))).ok_or_else(|| Stop::error(BAD_ARGUMENTS, invalid()))
 }
 
-/// Stores the limit of a prefix, and removes its earlier ones from `stored`.
+/// Stores the limit of a prefix, and removes its earlier ones. `before` is what the change is based on.
 async fn replace(
     session: &Session,
-    stored: &[Permission],
+    before: &[Permission],
     prefix: &[u8],
     limit: Limit,
 ) -> Result<(), Stop> {
     let client = &session.client;
-    let (key, range_end) = limit.encode(prefix);
-    let is_stored = stored.iter().any(|it| it.key == key && it.range_end == range_end);
-    if limit != Limit::default() && !is_stored {
-        add_role(client).await?;
-        let perm = Permission {
-            key: key.clone().into(),
-            range_end: range_end.clone().into(),
-            ..Permission::default()
-        };
-        let request = AuthRoleGrantPermissionRequest { name: ROLE.to_owned(), perm: Some(perm) };
-        client.role_grant_permission(request).await.map_err(failed)?;
+    let mut known = BTreeSet::from_iter(versions(before, prefix));
+    let is_removal = limit == Limit::default();
+
+    // A repeated command stores nothing, because each change of a role expires JWTs.
+    if !is_removal && known.last().is_none_or(|old| old.limit != limit) {
+        let version = known.last().map_or(1, |old| old.version.saturating_add(1));
+        let new = StoredLimit { prefix, version, limit };
+        grant(client, new).await?;
+        known.insert(new);
     }
 
-    for old in stored.iter().filter(|it| it.key == key && it.range_end != range_end) {
-        let request = AuthRoleRevokePermissionRequest {
-            role: ROLE.to_owned(),
-            key: old.key.clone(),
-            range_end: old.range_end.clone(),
-        };
-        let hint = "the lower of the old and the new limit may hold; run the command again";
-        client
-            .role_revoke_permission(request)
-            .await
-            .map_err(|error| failed(error).with_hint(hint))?;
+    // Only a removal revokes the greatest version, so concurrent changes cannot revoke all. It does so
+    // last, so that no older one holds again.
+    let after = permissions(client).await?;
+    let found = BTreeSet::from_iter(versions(&after, prefix));
+    let is_undisturbed = found.is_subset(&known) && (is_removal || found.last() == known.last());
+    let kept = found.last().filter(|_| !(is_removal && is_undisturbed));
+    for old in found.iter().filter(|it| Some(*it) != kept) {
+        revoke(client, *old).await?;
     }
 
-    if limits_in(&permissions(client).await?).get(prefix).copied().unwrap_or_default() != limit {
+    if !is_undisturbed {
         let stop = Stop::error(UNMET, "somebody else has changed this limit at the same time");
         return Err(stop.with_hint("see `etcdctl limit list`, and run the command again"));
     }
@@ -163,9 +157,27 @@ async fn replace(
     session.show(&Done { text, header: None, has_fields: false })
 }
 
-async fn add_role(client: &Client) -> Result<(), Stop> {
+async fn grant(client: &Client, stored: StoredLimit<'_>) -> Result<(), Stop> {
     match client.role_add(AuthRoleAddRequest { name: ROLE.to_owned() }).await {
-        Err(error) if !error.is(Reason::RoleExists) => Err(failed(error)),
+        Err(error) if !error.is(Reason::RoleExists) => return Err(failed(error)),
+        _ => {}
+    }
+
+    let (key, range_end) = stored.encode();
+    let perm = Permission { key: key.into(), range_end: range_end.into(), ..Permission::default() };
+    let request = AuthRoleGrantPermissionRequest { name: ROLE.to_owned(), perm: Some(perm) };
+    client.role_grant_permission(request).await.map(drop).map_err(failed)
+}
+
+async fn revoke(client: &Client, stored: StoredLimit<'_>) -> Result<(), Stop> {
+    let (key, range_end) = stored.encode();
+    let request = AuthRoleRevokePermissionRequest {
+        role: ROLE.to_owned(),
+        key: key.into(),
+        range_end: range_end.into(),
+    };
+    match client.role_revoke_permission(request).await {
+        Err(error) if !error.is(Reason::PermissionNotGranted) => Err(failed(error)),
         _ => Ok(()),
     }
 }
@@ -179,7 +191,15 @@ async fn permissions(client: &Client) -> Result<Vec<Permission>, Stop> {
 }
 
 fn limits_in(permissions: &[Permission]) -> BTreeMap<Vec<u8>, Limit> {
-    Limit::all(permissions.iter().map(|it| (&it.key[..], &it.range_end[..])))
+    prefix_limits::limits_in(permissions.iter().map(|it| (&it.key[..], &it.range_end[..])))
+}
+
+fn versions<'a>(
+    permissions: &'a [Permission],
+    prefix: &[u8],
+) -> impl Iterator<Item = StoredLimit<'a>> {
+    let all = permissions.iter().filter_map(|it| StoredLimit::decode(&it.key, &it.range_end));
+    all.filter(move |it| it.prefix == prefix)
 }
 
 /// Returns what the members know of the limits, and warns of those that do not tell.

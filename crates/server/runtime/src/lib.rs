@@ -27,7 +27,7 @@ pub use member::requests::events::Touched;
 pub use member::shared::archiving::ArchiveStatus;
 pub use member::shared::history::{OverlayHistory, ViewSource};
 pub use member::shared::prefix_limits::{Claim, Pass, PrefixUsage, Write};
-pub use member::shared::space::{Grouping, Space, writer_name};
+pub use member::shared::space::{Grouping, Space, key_text, writer_name};
 pub use member::shared::stats::{self, Stats};
 pub use member::v2_watch::key_changes::V2Change;
 pub use member::v2_watch::{V2Events, V2Next, V2Watch, V2Watchers};

@@ -124,7 +124,7 @@ impl Spaces {
             .map_or_else(|_| "no quota".to_owned(), |it| format!("a quota of {}", human_size(it)));
         rows.push(remark(
             human_size(self.quota_used_bytes),
-            format!("the whole database, with {quota}"),
+            format!("the whole database, including v2, with {quota}"),
         ));
         rows
     }

@@ -8,6 +8,7 @@
 //! Source:     docs/decisions/0084-limits-for-prefixes.md.
 
 mod account;
+mod claim;
 mod write;
 
 use std::collections::BTreeMap;
@@ -18,11 +19,12 @@ use std::time::{Duration, Instant};
 use apply::{Applied, Local, Machine};
 use mvcc::{Event, EventKind, PairRef, Store};
 use parking_lot::RwLock;
-use prefix_limits::{Limit, Prefixes, ROLE};
+use prefix_limits::{Limit, Prefixes, ROLE, limits_in};
 
 use crate::clock::Clock;
 
-pub use account::{Account, Claim, Pass, PrefixUsage, Refusal, Waiter};
+pub use account::{Account, PrefixUsage, Refusal};
+pub use claim::{Claim, Pass, Waiter};
 pub use write::Write;
 
 /// The accounts of one member.
@@ -72,17 +74,14 @@ impl PrefixLimits {
         }
 
         let table = self.table.read();
-        write.visit_puts(&mut |key, bytes| {
-            for account in table.covering(key) {
-                match claims.iter_mut().find(|claim| Arc::ptr_eq(&claim.account, account)) {
-                    Some(claim) => {
-                        claim.bytes += bytes;
-                        claim.growth += bytes;
-                    }
-                    None => {
-                        claims.push(Claim { account: Arc::clone(account), bytes, growth: bytes })
-                    }
-                }
+        write.visit_puts(&mut |put| {
+            for account in table.covering(&put.key) {
+                let known = claims.iter().position(|claim| Arc::ptr_eq(&claim.account, account));
+                let position = known.unwrap_or_else(|| {
+                    claims.push(Claim::new(Arc::clone(account)));
+                    claims.len() - 1
+                });
+                claims[position].add(put);
             }
         });
 
@@ -117,7 +116,7 @@ impl PrefixLimits {
     /// Reads the limits from their role. A prefix that keeps a limit also keeps its account.
     fn reload(&self, machine: &Machine) {
         let permissions = machine.auth().permissions(ROLE).unwrap_or_default();
-        let limits = Limit::all(permissions.iter().map(|it| (&it.key[..], &it.range_end[..])));
+        let limits = limits_in(permissions.iter().map(|it| (&it.key[..], &it.range_end[..])));
 
         let accounts = self.table.read().accounts.clone();
         let mut old: BTreeMap<&[u8], &Arc<Account>> =

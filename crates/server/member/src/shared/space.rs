@@ -106,6 +106,15 @@ pub fn space_page(
     Ok(SpacePage { sums, next })
 }
 
+/// Returns a key as text, with escapes for what cannot be printed.
+#[must_use]
+pub fn key_text(key: &[u8]) -> String {
+    let parts = key.utf8_chunks().flat_map(|it| {
+        [it.valid().escape_debug().to_string(), it.invalid().escape_ascii().to_string()]
+    });
+    parts.collect()
+}
+
 /// Returns a name such as `ann@10.0.0.7`, from a user or certificate and an address. Either may be empty.
 #[must_use]
 pub fn writer_name(parts: [&str; 2]) -> String {

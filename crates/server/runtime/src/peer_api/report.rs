@@ -94,7 +94,7 @@ fn held_prefixes(handle: &Handle) -> Vec<HeldPrefix> {
     let held = handle.prefix_usage().into_iter().filter(|usage| !usage.held_writers.is_empty());
     held.take(HELD_PREFIXES_MAX)
         .map(|usage| HeldPrefix {
-            prefix: usage.prefix.escape_ascii().to_string(),
+            prefix: crate::key_text(&usage.prefix),
             writers: usage.held_writers,
         })
         .collect()

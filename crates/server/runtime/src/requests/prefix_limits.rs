@@ -74,47 +74,60 @@ impl Handle {
         // A write that cannot fit must not wait to learn that.
         self.check_sizes(write, &mut claims, writer, until).await?;
 
-        // The write waits in the line of its slowest limit only. In any other line, it would delay
-        // writes that this limit does not cover, such as those of a parent prefix.
-        let now = self.limits().now();
-        let delays = claims.iter().map(|claim| (claim.account.delay_in_line(now), claim));
-        let (delay, slowest) = match delays.max_by_key(|(delay, _)| *delay) {
-            Some((delay, claim)) if !delay.is_zero() => (delay, claim.clone()),
-            _ => return Ok(Pass::new(claims)),
-        };
-        let refuse =
-            || LimitError::Refused(slowest.account.refuse_for_rate(writer, self.limits().now()));
-        if delay > until - Instant::now() {
-            return Err(refuse());
+        // The write waits in one line at a time, and first in that of the lowest rate. In the line of a
+        // parent prefix, it would delay writes that its own limit does not cover. All writes take the
+        // same order, so no two wait for each other.
+        claims.sort_by_cached_key(|claim| (claim.account.rate(), claim.account.prefix().to_vec()));
+        if let Some(claim) = claims.iter().find(|claim| self.is_too_slow(claim, until)) {
+            return Err(self.refuse_for_rate(claim, writer));
+        }
+        let mut passed_rates = Vec::new();
+        for claim in &claims {
+            passed_rates.push(self.wait_for_rate(claim, writer, until).await?);
         }
 
-        let memory_bytes = (self.memory_limit_bytes() / WAITING_DIVISOR).min(WAITING_BYTES_MAX);
-        let _waiter = slowest.wait(writer, memory_bytes as u64, now).ok_or_else(refuse)?;
-        let in_turn = async {
-            let turn = slowest.account.turn.lock().await;
-            self.wait_for_rates(&claims).await;
-            turn
-        };
-
-        // The turn lasts until the pass counts, or the next write would use the same bytes.
-        let _turn = timeout_at(until, in_turn).await.map_err(|_| refuse())?;
+        // The keys may have changed meanwhile.
         self.check_sizes(write, &mut claims, writer, until).await?;
         Ok(Pass::new(claims))
     }
 
-    async fn wait_for_rates(&self, claims: &[Claim]) {
-        loop {
-            let now = self.limits().now();
-            let delay =
-                claims.iter().map(|claim| claim.account.delay(now)).max().unwrap_or_default();
-            if delay.is_zero() {
-                return;
-            }
-            sleep(delay.min(POLL_MAX)).await;
+    async fn wait_for_rate(
+        &self,
+        claim: &Claim,
+        writer: &str,
+        until: Instant,
+    ) -> Result<Pass, LimitError> {
+        let (account, now) = (&claim.account, self.limits().now());
+        if account.delay_in_line(now).is_zero() {
+            return Ok(Pass::for_rate(claim));
         }
+
+        let refuse = || self.refuse_for_rate(claim, writer);
+        let memory_bytes = (self.memory_limit_bytes() / WAITING_DIVISOR).min(WAITING_BYTES_MAX);
+        let _waiter = claim.wait(writer, memory_bytes as u64, now).ok_or_else(refuse)?;
+
+        // The turn lasts until the pass counts, or the next write would use the same bytes.
+        let in_turn = async {
+            let _turn = account.turn.lock().await;
+            loop {
+                match account.delay(self.limits().now()) {
+                    Duration::ZERO => return Pass::for_rate(claim),
+                    delay => sleep(delay.min(POLL_MAX)).await,
+                }
+            }
+        };
+        timeout_at(until, in_turn).await.map_err(|_| refuse())
     }
 
-    /// Measures the growth of each claim, and returns once all fit.
+    fn is_too_slow(&self, claim: &Claim, until: Instant) -> bool {
+        claim.account.delay_in_line(self.limits().now()) > until - Instant::now()
+    }
+
+    fn refuse_for_rate(&self, claim: &Claim, writer: &str) -> LimitError {
+        LimitError::Refused(claim.account.refuse_for_rate(writer, self.limits().now()))
+    }
+
+    /// Measures each claim, and returns once all fit.
     async fn check_sizes(
         &self,
         write: Write<'_>,
@@ -124,14 +137,12 @@ impl Handle {
     ) -> Result<(), LimitError> {
         let mut has_caught_up = false;
         loop {
-            self.with_machine(|machine| {
-                for claim in &mut *claims {
-                    let growth = write.growth(claim.account.prefix(), machine.store());
-                    claim.growth = growth.max(0).unsigned_abs();
-                }
-            })
-            .await;
-            let Some(claim) = claims.iter().find(|claim| !claim.fits()) else { return Ok(()) };
+            let overfull = self.with_machine(|machine| {
+                claims.iter_mut().for_each(|claim| claim.measure(write, machine.store()));
+                claims.iter().position(|claim| !claim.fits())
+            });
+            let Some(position) = overfull.await else { return Ok(()) };
+            let claim = &claims[position];
 
             if !has_caught_up {
                 // Another member may have acknowledged a delete, or a higher limit.
@@ -142,7 +153,7 @@ impl Handle {
                 sleep(IN_FLIGHT_POLL).await;
             } else {
                 return Err(LimitError::Refused(
-                    claim.account.refuse_for_size(writer, self.limits().now()),
+                    claim.refuse_for_size(writer, self.limits().now()),
                 ));
             }
         }

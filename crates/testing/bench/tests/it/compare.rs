@@ -93,8 +93,10 @@ fn the_author_archive_and_replay_benchmarks_report_their_costs() {
 
 #[test]
 fn the_benchmarks_of_limits_report_their_ratios() {
-    let value = measure("--only limits,limited-flood,du-history --keys 10 --window 0.1");
+    let value = measure("--only limits --keys 10 --window 2");
     assert!(value("limits", 0, "CpuWithOverWithout") > 0.0);
+
+    let value = measure("--only limited-flood,du-history --keys 10 --window 0.1");
     assert!(value("limited-flood", 0, "p99 over quiet") > 0.0);
     assert!(value("du-history", 0, "growth") > 0.0);
 }

@@ -26,6 +26,7 @@ fn sample(method: &Method) -> (&'static str, &'static str) {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Unlock" => r#"{"key":`k`}"#,
         "History" | "Decode" => r#"{"key":`k`}"#,
         "Find" => r#"{"with_values":true}"#,
+        "Space" => r#"{"prefix":`k`}"#,
         // Past values are open to all while auth is off, as for a watch from an old revision.
         "Events" => r#"{"after":-1}"#,
         "Search" => r#"{"key":`k`,"text":`k`}"#,

@@ -1,12 +1,12 @@
 //! The metrics of limited prefixes.
 
-use runtime::PrefixUsage;
+use runtime::{PrefixUsage, key_text};
 
 use super::{Families, as_f64};
 
 pub(super) fn add_prefixes(families: &mut Families, all: &[PrefixUsage]) {
     for usage in all {
-        let prefix = usage.prefix.escape_ascii().to_string();
+        let prefix = key_text(&usage.prefix);
         let labels = [("prefix", prefix.as_str())];
 
         for (name, help, value) in [

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use prefix_limits::{Bucket, Limit};
+
+use crate::shared::space::key_text;
 
 /// The recent rate is that of the last complete window and the current one.
 const WINDOW_SECONDS: u64 = 5;
@@ -16,8 +17,6 @@ const WINDOW_SECONDS: u64 = 5;
 const HELD_TIME: Duration = Duration::from_secs(15);
 /// The number of such writers that an account names.
 const HELD_MAX: usize = 16;
-/// The memory of a waiting request, if that is more than its size.
-const WAITER_BYTES_MIN: u64 = 4096;
 
 /// The account of a prefix.
 pub struct Account {
@@ -25,28 +24,28 @@ pub struct Account {
     end: Option<Vec<u8>>,
     /// Writes that wait for this account hold this lock in the order of their arrival.
     pub turn: tokio::sync::Mutex<()>,
-    state: Mutex<State>,
+    pub(super) state: Mutex<State>,
 }
 
 #[derive(Default)]
-struct State {
-    limit: Limit,
+pub(super) struct State {
+    pub(super) limit: Limit,
     bucket: Bucket,
     /// `None` without a size limit.
-    live_bytes: Option<u64>,
+    pub(super) live_bytes: Option<u64>,
     /// This member's writes that have passed, and are not finished.
-    passed_bytes: u64,
+    pub(super) passed_bytes: u64,
     /// By how much those may grow the live data.
-    passed_growth: u64,
-    waiting_bytes: u64,
-    waiting: u64,
+    pub(super) passed_growth: u64,
+    pub(super) waiting_bytes: u64,
+    pub(super) waiting: u64,
     written_bytes: u64,
     /// The number of the current window, its bytes, and those of the one before.
     window: (u64, u64, u64),
     /// When each writer was last delayed or refused.
     held: BTreeMap<String, Duration>,
     refused_for_rate: u64,
-    refused_for_size: u64,
+    pub(super) refused_for_size: u64,
 }
 
 /// A reading of an account.
@@ -90,6 +89,8 @@ pub enum Refusal {
         size: u64,
         /// The size of its live data.
         live_bytes: u64,
+        /// What the puts of the write would add.
+        added_bytes: u64,
     },
 }
 
@@ -99,12 +100,12 @@ impl fmt::Display for Refusal {
             Self::Rate { prefix, rate } => write!(
                 f,
                 "etcdserver: prefix rate exceeded: \"{}\" is limited to {rate} bytes per second; write more slowly",
-                prefix.escape_ascii()
+                key_text(prefix)
             ),
-            Self::Size { prefix, size, live_bytes } => write!(
+            Self::Size { prefix, size, live_bytes, added_bytes } => write!(
                 f,
-                "etcdserver: prefix size exceeded: \"{}\" is limited to {size} bytes, and has {live_bytes}; delete some of its keys",
-                prefix.escape_ascii()
+                "etcdserver: prefix size exceeded: \"{}\" is limited to {size} bytes, has {live_bytes}, and this write adds {added_bytes}; delete keys or raise the limit",
+                key_text(prefix)
             ),
         }
     }
@@ -121,6 +122,11 @@ impl Account {
         &self.prefix
     }
 
+    /// Returns its rate in bytes per second, if it has one.
+    pub fn rate(&self) -> Option<u64> {
+        self.state.lock().limit.rate.map(u64::from)
+    }
+
     pub(super) fn end(&self) -> Option<&[u8]> {
         self.end.as_deref()
     }
@@ -132,6 +138,10 @@ impl Account {
         let live_bytes = limit.size.map(|_| known.unwrap_or_else(count));
 
         let mut state = self.state.lock();
+        if state.limit.rate != limit.rate {
+            // The debt is a time, which was computed with the old rate.
+            state.bucket = Bucket::default();
+        }
         state.limit = limit;
         state.live_bytes = live_bytes;
     }
@@ -182,17 +192,6 @@ impl Account {
         Refusal::Rate { prefix: self.prefix.clone(), rate: state.limit.rate.map_or(0, u64::from) }
     }
 
-    /// Counts a write as refused for the size.
-    pub fn refuse_for_size(&self, writer: &str, now: Duration) -> Refusal {
-        let mut state = self.state.lock();
-        state.refused_for_size += 1;
-        state.note_held(writer, now);
-
-        let (size, live_bytes) =
-            (state.limit.size.map_or(0, u64::from), state.live_bytes.unwrap_or(0));
-        Refusal::Size { prefix: self.prefix.clone(), size, live_bytes }
-    }
-
     pub(super) fn usage(&self, now: Duration) -> PrefixUsage {
         let mut state = self.state.lock();
         state.advance_window(now);
@@ -216,12 +215,12 @@ impl Account {
 }
 
 impl State {
-    fn delay(&self, ahead_bytes: u64, now: Duration) -> Duration {
+    pub(super) fn delay(&self, ahead_bytes: u64, now: Duration) -> Duration {
         let delay = |rate| self.bucket.delay(rate, self.passed_bytes + ahead_bytes, now);
         self.limit.rate.map_or(Duration::ZERO, delay)
     }
 
-    fn has_room(&self, growth: u64) -> bool {
+    pub(super) fn has_room(&self, growth: u64) -> bool {
         let bytes = self.live_bytes.unwrap_or(0) + growth;
         self.limit.size.is_none_or(|size| bytes <= size.get())
     }
@@ -235,99 +234,10 @@ impl State {
         }
     }
 
-    fn note_held(&mut self, writer: &str, now: Duration) {
+    pub(super) fn note_held(&mut self, writer: &str, now: Duration) {
         self.held.retain(|_, at| now.saturating_sub(*at) < HELD_TIME);
         if self.held.len() < HELD_MAX || self.held.contains_key(writer) {
             self.held.insert(writer.to_owned(), now);
-        }
-    }
-}
-
-/// What one write needs from one account.
-#[derive(Clone)]
-pub struct Claim {
-    /// The account.
-    pub account: Arc<Account>,
-    /// The size of the write's puts under the prefix.
-    pub bytes: u64,
-    /// By how much it grows the live data at most. Until that is measured, all its keys count as new.
-    pub growth: u64,
-}
-
-impl Claim {
-    /// Whether the write need not wait, and has so much room that its growth need not be measured.
-    pub fn is_free(&self, now: Duration) -> bool {
-        // Overwrites that count as new keys must leave room for the writes that really add some.
-        let state = self.account.state.lock();
-        let is_ample = state.has_room(2 * (state.passed_growth + self.growth));
-        is_ample && state.waiting == 0 && state.delay(0, now).is_zero()
-    }
-
-    /// Whether the write fits into the size, after the writes in flight at this member.
-    pub fn fits(&self) -> bool {
-        let state = self.account.state.lock();
-        self.growth == 0 || state.has_room(state.passed_growth + self.growth)
-    }
-
-    /// Whether it fits if those turn out to add nothing.
-    pub fn may_fit(&self) -> bool {
-        self.account.state.lock().has_room(self.growth)
-    }
-
-    /// Counts the write as waiting. Returns `None` if the waiting writes would need more than
-    /// `memory_bytes_max`. The first one may have any size.
-    pub fn wait(&self, writer: &str, memory_bytes_max: u64, now: Duration) -> Option<Waiter<'_>> {
-        let mut state = self.account.state.lock();
-        let memory_bytes =
-            (state.waiting_bytes + self.bytes).max((state.waiting + 1) * WAITER_BYTES_MIN);
-        if state.waiting > 0 && memory_bytes > memory_bytes_max {
-            return None;
-        }
-
-        state.waiting += 1;
-        state.waiting_bytes += self.bytes;
-        state.note_held(writer, now);
-        Some(Waiter(self))
-    }
-}
-
-/// A write that counts as waiting until this is dropped.
-pub struct Waiter<'a>(&'a Claim);
-
-impl Drop for Waiter<'_> {
-    fn drop(&mut self) {
-        let mut state = self.0.account.state.lock();
-        state.waiting -= 1;
-        state.waiting_bytes -= self.0.bytes;
-    }
-}
-
-/// A write that has passed its limits. Until it is applied, only this keeps the next write from using
-/// the same bytes.
-#[must_use = "keep it until the write is applied"]
-#[derive(Default)]
-pub struct Pass(Vec<Claim>);
-
-impl Pass {
-    /// Lets a write pass.
-    #[inline]
-    pub fn new(claims: Vec<Claim>) -> Self {
-        for claim in &claims {
-            let mut state = claim.account.state.lock();
-            state.passed_bytes += claim.bytes;
-            state.passed_growth += claim.growth;
-        }
-        Self(claims)
-    }
-}
-
-impl Drop for Pass {
-    #[inline]
-    fn drop(&mut self) {
-        for claim in &self.0 {
-            let mut state = claim.account.state.lock();
-            state.passed_bytes -= claim.bytes;
-            state.passed_growth -= claim.growth;
         }
     }
 }

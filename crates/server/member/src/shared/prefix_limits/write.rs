@@ -1,11 +1,15 @@
 //! What a put or a transaction may add to a prefix.
 
+use std::collections::BTreeMap;
+
 use mvcc::Store;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 
 /// The bytes that a stored pair typically has beside its key and value: revisions, version and lease.
-const METADATA_BYTES: u64 = 16;
+const METADATA_BYTES: usize = 16;
+/// A branch gets credit for deleting this many keys. More would keep the state locked for too long.
+const DELETED_KEYS_MAX: usize = 1000;
 
 /// A request that may put keys.
 #[derive(Clone, Copy)]
@@ -16,17 +20,24 @@ pub enum Write<'a> {
     Txn(&'a TxnRequest),
 }
 
+/// By how many bytes a write changes the live data of a prefix, at most.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Growth {
+    /// What its puts add.
+    pub(super) gross: u64,
+    /// What remains after what it frees. Another write may free the same bytes first.
+    pub(super) net: u64,
+}
+
 impl Write<'_> {
-    /// Calls `visit` with the key and the size of each put, in all branches.
-    pub(super) fn visit_puts(self, visit: &mut impl FnMut(&[u8], u64)) {
+    /// Calls `visit` with each put, in all branches.
+    pub(super) fn visit_puts(self, visit: &mut impl FnMut(&PutRequest)) {
         match self {
-            Self::Put(put) => visit(&put.key, pair_bytes(put)),
+            Self::Put(put) => visit(put),
             Self::Txn(txn) => {
-                for request in
-                    txn.success.iter().chain(&txn.failure).filter_map(|op| op.request.as_ref())
-                {
+                for request in requests(&txn.success).chain(requests(&txn.failure)) {
                     match request {
-                        Request::RequestPut(put) => Write::Put(put).visit_puts(visit),
+                        Request::RequestPut(put) => visit(put),
                         Request::RequestTxn(nested) => Write::Txn(nested).visit_puts(visit),
                         Request::RequestRange(_) | Request::RequestDeleteRange(_) => {}
                     }
@@ -35,58 +46,102 @@ impl Write<'_> {
         }
     }
 
-    /// Returns by how much the live data under `prefix` would grow at most. It is negative if every
-    /// branch shrinks it.
-    #[must_use]
-    pub fn growth(self, prefix: &[u8], store: &Store) -> i64 {
+    /// Returns the size of the pairs that all branches put under `prefix`.
+    pub(super) fn bytes(self, prefix: &[u8], store: &Store) -> u64 {
+        let mut bytes = 0;
+        self.visit_puts(&mut |put| {
+            if put.key.starts_with(prefix) {
+                bytes +=
+                    if put.ignore_value { stored_bytes(&put.key, store) } else { put_bytes(put) };
+            }
+        });
+        bytes
+    }
+
+    pub(super) fn growth(self, prefix: &[u8], store: &Store) -> Growth {
         match self {
-            Self::Put(put) if put.ignore_value || !put.key.starts_with(prefix) => 0,
-            // Only the values are compared, so that a longer revision number never refuses a put.
-            Self::Put(put) => match store.latest(&put.key) {
-                Some(old) => signed(put.value.len()) - signed(old.value().size()),
-                None => pair_bytes(put).cast_signed(),
-            },
-            Self::Txn(txn) => branch_growth(&txn.success, prefix, store).max(branch_growth(
-                &txn.failure,
-                prefix,
-                store,
-            )),
+            Self::Put(put) => {
+                let (added, _) = added_and_freed(put, prefix, store);
+                Growth { gross: added, net: added }
+            }
+            Self::Txn(txn) => {
+                let [one, other] =
+                    [&txn.success, &txn.failure].map(|it| branch_growth(it, prefix, store));
+                Growth { gross: one.gross.max(other.gross), net: one.net.max(other.net) }
+            }
         }
     }
 }
 
-fn branch_growth(branch: &[RequestOp], prefix: &[u8], store: &Store) -> i64 {
-    // The same delete may be repeated, and frees its key only once.
-    let mut deleted: Vec<&[u8]> = Vec::new();
-    let mut growth = 0;
-    for request in branch.iter().filter_map(|op| op.request.as_ref()) {
+fn branch_growth(branch: &[RequestOp], prefix: &[u8], store: &Store) -> Growth {
+    let (mut gross, mut freed) = (0, 0);
+    let mut deletes = Vec::new();
+    for request in requests(branch) {
         match request {
-            Request::RequestPut(put) => growth += Write::Put(put).growth(prefix, store),
-            // What a nested transaction frees may be the same keys again.
-            Request::RequestTxn(nested) => {
-                growth += Write::Txn(nested).growth(prefix, store).max(0)
+            Request::RequestPut(put) => {
+                let (more, less) = added_and_freed(put, prefix, store);
+                gross += more;
+                freed += less;
             }
-            // A range earns no credit, because adding it up could take long.
-            Request::RequestDeleteRange(delete)
-                if delete.range_end.is_empty() && delete.key.starts_with(prefix) =>
-            {
-                deleted.push(&delete.key)
-            }
-            Request::RequestDeleteRange(_) | Request::RequestRange(_) => {}
+            // A nested transaction gets no credit, because it may free the same keys again.
+            Request::RequestTxn(nested) => Write::Txn(nested)
+                .visit_puts(&mut |put| gross += added_and_freed(put, prefix, store).0),
+            Request::RequestDeleteRange(delete) => deletes.push(delete),
+            Request::RequestRange(_) => {}
         }
     }
 
-    deleted.sort_unstable();
-    deleted.dedup();
-    let freed =
-        deleted.into_iter().filter_map(|key| Some(key.len() + store.latest(key)?.value().size()));
-    growth - freed.map(|bytes| signed(bytes) + METADATA_BYTES.cast_signed()).sum::<i64>()
+    if gross > freed {
+        freed += deleted_bytes(&deletes, prefix, store);
+    }
+    Growth { gross, net: gross.saturating_sub(freed) }
 }
 
-fn pair_bytes(put: &PutRequest) -> u64 {
-    (put.key.len() + put.value.len()) as u64 + METADATA_BYTES
+fn added_and_freed(put: &PutRequest, prefix: &[u8], store: &Store) -> (u64, u64) {
+    if put.ignore_value || !put.key.starts_with(prefix) {
+        return (0, 0);
+    }
+    let (new, old) = (put_bytes(put), stored_bytes(&put.key, store));
+    (new.saturating_sub(old), old.saturating_sub(new))
 }
 
-fn signed(bytes: usize) -> i64 {
-    (bytes as u64).cast_signed()
+fn deleted_bytes(deletes: &[&DeleteRangeRequest], prefix: &[u8], store: &Store) -> u64 {
+    // Deletes may overlap, and free a key only once.
+    let mut deleted = BTreeMap::new();
+    for DeleteRangeRequest { key, range_end, .. } in deletes {
+        let until = match &range_end[..] {
+            [] => Some([&key[..], &[0]].concat()),
+            [0] => None,
+            end => Some(end.to_vec()),
+        };
+        let from = prefix.max(key);
+        if until.as_deref().is_some_and(|until| until <= from) {
+            continue;
+        }
+
+        store.scan_latest(from, until.as_deref(), DELETED_KEYS_MAX / deletes.len() + 1, |latest| {
+            let key = latest.without_value().key;
+            if key.starts_with(prefix) {
+                deleted.insert(key.to_vec(), pair_bytes(key, latest.value().size()));
+            }
+        });
+    }
+    deleted.into_values().sum()
+}
+
+fn requests(branch: &[RequestOp]) -> impl Iterator<Item = &Request> {
+    branch.iter().filter_map(|op| op.request.as_ref())
+}
+
+pub(super) fn put_bytes(put: &PutRequest) -> u64 {
+    pair_bytes(&put.key, put.value.len())
+}
+
+fn stored_bytes(key: &[u8], store: &Store) -> u64 {
+    store.latest(key).map_or(0, |latest| pair_bytes(key, latest.value().size()))
+}
+
+/// Old and new pairs get the same estimate, so that a longer revision number never refuses a put.
+fn pair_bytes(key: &[u8], value_bytes: usize) -> u64 {
+    (key.len() + value_bytes + METADATA_BYTES) as u64
 }

@@ -13,7 +13,7 @@ use mvcc::HistoryError;
 use super::quota_alarm::WARN_PERCENT;
 use super::survey::{SampledRow, Survey};
 use crate::shared::history::ViewSource;
-use crate::shared::space::author_name;
+use crate::shared::space::{author_name, key_text};
 use crate::steps::handles::DutiesHandles;
 
 /// A survey reads the whole database. So the next one needs a change of this part of the quota, and
@@ -28,8 +28,15 @@ const NEWEST_DIVISOR: usize = 10;
 pub(super) struct QuotaCause {
     /// The running survey, and when it began.
     survey: Option<(Survey, Instant)>,
-    /// The size of the database at the last survey, and the earliest time for the next.
-    last: Option<(u64, Instant)>,
+    last: Option<Surveyed>,
+}
+
+/// The end of a survey.
+struct Surveyed {
+    used_bytes: u64,
+    /// Whether the quota had refused a write.
+    was_full: bool,
+    next_not_before: Instant,
 }
 
 impl QuotaCause {
@@ -45,53 +52,66 @@ impl QuotaCause {
             return None;
         }
 
-        if self.survey.is_none() {
-            let change_min = shared.options.quota_bytes.unsigned_abs() / CHANGE_DIVISOR;
-            match self.last {
-                Some((bytes, _)) if bytes.abs_diff(quota.used_bytes()) < change_min => return None,
-                Some((_, not_before)) if now < not_before => return Some(not_before),
-                _ => {}
+        // When the quota becomes full, an operator looks at once, so that survey does not wait.
+        let (used_bytes, quota_bytes) =
+            (quota.used_bytes(), shared.options.quota_bytes.unsigned_abs());
+        let is_full = quota.refused_bytes() > 0;
+        if let (None, Some(last)) = (&self.survey, &self.last) {
+            if last.used_bytes.abs_diff(used_bytes) < quota_bytes / CHANGE_DIVISOR {
+                return None;
+            }
+            if now < last.next_not_before && (last.was_full || !is_full) {
+                return Some(last.next_not_before);
             }
         }
 
         // The survey reads one batch per run, so that the other duties stay on time.
         let (survey, began) =
-            self.survey.get_or_insert_with(|| (Survey::with_rows(quota.used_bytes()), now));
-        let cause = match survey.advance(&shared.state) {
+            self.survey.get_or_insert_with(|| (Survey::with_rows(used_bytes), now));
+        let found = match survey.advance(&shared.state) {
             Ok(false) => return Some(now),
-            Ok(true) => describe(survey.rows(), &*shared.state.view()),
+            Ok(true) => describe(survey.rows(), used_bytes, &*shared.state.view()),
             Err(error) => Err(error),
         };
 
         // Other readers of the database report its errors, and act on them.
-        let cause = cause.unwrap_or_default();
+        let cause = found
+            .ok()
+            .map(|text| format!("at {}% of the quota, {text}", percent(used_bytes, quota_bytes)));
         if let Some(cause) = &cause {
             tracing::warn!(cause, "found what fills the quota; `etcdctl du --history` shows more");
         }
         quota.set_cause(cause);
 
         let ended = shared.clock.now();
-        self.last = Some((quota.used_bytes(), ended + BACKOFF + (ended - *began) * BACKOFF_FACTOR));
+        let next_not_before = ended + BACKOFF + (ended - *began) * BACKOFF_FACTOR;
+        self.last = Some(Surveyed { used_bytes, was_full: is_full, next_not_before });
         self.survey = None;
         None
     }
 }
 
-/// Returns `None` if there are no rows.
-fn describe(rows: &[SampledRow], view: &dyn View) -> Result<Option<String>, HistoryError> {
-    if rows.is_empty() {
-        return Ok(None);
+fn describe(rows: &[SampledRow], used_bytes: u64, view: &dyn View) -> Result<String, HistoryError> {
+    let bytes = |rows: &[SampledRow]| rows.iter().map(|row| row.bytes).sum::<u64>();
+    if bytes(rows) * 2 <= used_bytes {
+        let share = percent(bytes(rows), used_bytes);
+        return Ok(format!(
+            "v3 keys took only {share}% of the database; `etcdctl du --v2 /` shows the v2 keys"
+        ));
     }
 
     let newest = &rows[rows.len() - rows.len().div_ceil(NEWEST_DIVISOR)..];
-    Ok(Some(format!(
-        "of the space of all v3 revisions, {}; of the newest, {}",
-        largest(rows, view)?,
-        largest(newest, view)?
-    )))
+    let all = largest(rows, used_bytes, "the database", view)?;
+    Ok(format!("{all}; {}", largest(newest, bytes(newest), "the newest revisions", view)?))
 }
 
-fn largest(rows: &[SampledRow], view: &dyn View) -> Result<String, HistoryError> {
+/// Names the prefix and the writer that have most of `rows`, with their shares of `whole`.
+fn largest(
+    rows: &[SampledRow],
+    whole_bytes: u64,
+    whole: &str,
+    view: &dyn View,
+) -> Result<String, HistoryError> {
     let source = ViewSource { view, threads: 1 };
     let stamp_rows = StampRows(&source);
     let mut stamps = Reader::new(&stamp_rows, Series::V3);
@@ -101,18 +121,20 @@ fn largest(rows: &[SampledRow], view: &dyn View) -> Result<String, HistoryError>
         *writers.entry(author_name(&author)).or_default() += row.bytes;
     }
 
-    let total_bytes: u64 = rows.iter().map(|row| row.bytes).sum();
-    let percent = |bytes: u64| bytes * 100 / total_bytes.max(1);
     let (writer, writer_bytes) =
         writers.into_iter().max_by_key(|(_, bytes)| *bytes).unwrap_or_default();
     let (prefix, prefix_bytes) = largest_prefix(rows);
     Ok(format!(
-        "\"{}\" takes {}%, and {} wrote {}%",
-        prefix.escape_ascii(),
-        percent(prefix_bytes),
+        "\"{}\" took {}% of {whole}, and {} wrote {}%",
+        key_text(prefix),
+        percent(prefix_bytes, whole_bytes).min(100),
         writer.escape_debug(),
-        percent(writer_bytes)
+        percent(writer_bytes, whole_bytes).min(100)
     ))
+}
+
+fn percent(part: u64, whole: u64) -> u64 {
+    part * 100 / whole.max(1)
 }
 
 /// Returns the largest directory of the first level. If most of it is in one subdirectory or key, as in

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use e2e::etcd::START_TIMEOUT;
 use e2e::v3::json::parse;
 use e2e::v3::typed::{TXN_OPS, prefix_end, with_key};
-use e2e::{Client, Cluster, Etcdctl, Program, SetAtEnd, eventually, metrics};
+use e2e::{Api, Client, Cluster, Etcdctl, Program, SetAtEnd, eventually, metrics};
 use prost::Message as _;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
@@ -66,7 +66,12 @@ fn a_size_refuses_only_growth_and_all_covering_limits_apply() {
         Request::RequestPut(put("/a/new".into(), 6000)),
     ];
     client.txn(&txn(rename)).unwrap();
-    client.put("/a/new", "short");
+    let renames = [
+        Request::RequestDeleteRange(delete("/a/n", true)),
+        Request::RequestPut(put("/a/old".into(), 6000)),
+    ];
+    client.txn(&txn(renames)).unwrap();
+    client.put("/a/old", "short");
     client.put("/a/more", [0; 500]);
 
     run(&etcdctl, "limit remove /a/");
@@ -103,6 +108,72 @@ fn concurrent_writes_use_all_of_a_size_and_no_more() {
         let writers = Vec::from_iter((0..30).map(add));
         assert_eq!(writers.into_iter().map(|it| usize::from(it.join().unwrap())).sum::<usize>(), 2);
     });
+}
+
+#[test]
+fn concurrent_transactions_get_credit_for_one_delete_only_once() {
+    let cluster = Cluster::start("prefix-credit", Program::Ours, 1);
+    let client = &cluster.connect(0);
+    run(&Etcdctl::ours(cluster.endpoints()), "limit set /a/ --size 3kB");
+
+    for _ in 0..10 {
+        client.put("/a/old", [0; 2000]);
+        std::thread::scope(|scope| {
+            for number in 0..20 {
+                let rename = txn([
+                    Request::RequestDeleteRange(delete("/a/old", false)),
+                    Request::RequestPut(put(format!("/a/{number}"), 2000)),
+                ]);
+                scope.spawn(move || client.txn(&rename).is_ok());
+            }
+        });
+        assert_eq!(client.delete(&delete("/a/", true)).unwrap().deleted, 1);
+    }
+}
+
+#[test]
+fn concurrent_changes_leave_one_limit_and_those_that_lose_say_so() {
+    let cluster = Cluster::start("prefix-changes", Program::Ours, 1);
+    let etcdctl = &Etcdctl::ours(cluster.endpoints());
+    for _ in 0..10 {
+        run(etcdctl, "limit set /a/ --rate 1B/s --size 1");
+        let [rate, size] = std::thread::scope(|scope| {
+            let set = |flag| scope.spawn(move || etcdctl.run(&["limit", "set", "/a/", flag]));
+            ["--rate=2B/s", "--size=2"].map(set).map(|it| it.join().unwrap().stderr)
+        });
+
+        let limit = &parse(&run(etcdctl, "limit list -w json"))[0];
+        let changed = ["rate", "size"].map(|field| limit[field] == 2);
+        assert!(changed.contains(&true), "{limit}");
+        assert!(changed == [true; 2] || (rate + &size).contains("at the same time"), "{limit}");
+    }
+}
+
+#[test]
+fn a_rate_counts_kept_values_and_its_waiters_do_not_hold_up_the_parent() {
+    let cluster = Cluster::start("prefix-nested", Program::Ours, 1);
+    let (client, etcdctl) = (&cluster.connect(0), Etcdctl::ours(cluster.endpoints()));
+    client.put("/n/c/k", vec![0; 40_000]);
+    run(&etcdctl, "limit set /n/ --rate 100kB/s");
+    run(&etcdctl, "limit set /n/c/ --rate 10kB/s");
+    client.put("/n/a", vec![0; 150_000]);
+
+    let keep = PutRequest { ignore_value: true, ..put("/n/c/k".into(), 0) };
+    std::thread::scope(|scope| {
+        let writers = Vec::from_iter(
+            (0..10).map(|_| scope.spawn(|| client.put_all(vec![keep.clone()]).is_ok())),
+        );
+        metrics::wait_for(
+            cluster.member(0).client(),
+            "etcd_prefix_waiting_writes{prefix=\"/n/c/\"} 1",
+        );
+        run(&etcdctl, "--command-timeout=3s put /n/b v");
+        assert!(writers.into_iter().map(|it| usize::from(it.join().unwrap())).sum::<usize>() <= 3);
+    });
+
+    // The debt does not outlast its rate.
+    run(&etcdctl, "limit set /n/c/ --rate 1GB/s");
+    run(&etcdctl, "--command-timeout=2s put /n/c/b v");
 }
 
 #[test]
@@ -273,7 +344,7 @@ fn a_nearly_full_store_names_the_prefix_and_the_writer_but_only_to_root() {
         etcdctl.run(&Vec::from_iter(line.split(' ').chain([&*login]))).stdout
     };
 
-    cluster.member(0).wait_log(r#"\"ml/0\" takes 9"#, TIMEOUT);
+    cluster.member(0).wait_log(r#"\"ml/0\" took 9"#, TIMEOUT);
     eventually("doctor names the writer", TIMEOUT, || {
         as_user("root", "doctor").contains("ml@127.").then_some(())
     });
@@ -298,6 +369,18 @@ fn a_nearly_full_store_names_the_prefix_and_the_writer_but_only_to_root() {
 }
 
 #[test]
+fn a_store_that_v2_fills_blames_no_v3_key() {
+    let cluster =
+        Cluster::with_options("quota-v2", &[Program::Ours], &[("quota-backend-bytes", "2000000")]);
+    cluster.connect(0).put("/tiny", "v");
+    let etcdctl = Etcdctl::new(Program::OurEtcdctl, Api::V2, cluster.endpoints());
+    for number in 0..17 {
+        etcdctl.ok(&["set", &format!("/big/{number}"), &"v".repeat(100_000)]);
+    }
+    cluster.member(0).wait_log("v3 keys took only 0% of the database", TIMEOUT);
+}
+
+#[test]
 fn limits_survive_a_restore_and_stay_out_of_deletes_prunes_and_mirrors() {
     let mut cluster = Cluster::start("prefix-kept", Program::Ours, 1);
     let mirror = Cluster::start("prefix-mirror", Program::Ours, 1);
@@ -318,7 +401,7 @@ fn limits_survive_a_restore_and_stay_out_of_deletes_prunes_and_mirrors() {
         Program::OurEtcdctl,
         &cluster.endpoints()[0],
     );
-    let _copying = shell.start(&format!("exec etcdctl make-mirror {}", mirror.endpoints()[0]));
+    let _copying = shell.start(&format!("etcdctl make-mirror {}", mirror.endpoints()[0]));
     eventually("the mirror has the key", TIMEOUT, || {
         (mirror.connect(0).get("/k") == "v").then_some(())
     });

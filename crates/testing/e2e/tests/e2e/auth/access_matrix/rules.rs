@@ -70,14 +70,15 @@ const ROWS: [(Need, &str); 7] = [
     (
         Need::Keys,
         "Range Put Txn DeleteRange RangeStream LeaseLeases Lock Unlock Campaign Proclaim \
-         Leader Observe Resign Search History Decode Changes",
+         Leader Observe Resign Search History Decode Changes Space",
     ),
     (
         Need::Root,
         "Compact MemberAdd MemberRemove MemberUpdate MemberPromote Defragment Hash HashKV Snapshot \
          MoveLeader Downgrade AuthEnable AuthDisable UserAdd UserGet UserList UserDelete \
          UserChangePassword UserGrantRole UserRevokeRole RoleAdd RoleGet RoleList RoleDelete \
-         RoleGrantPermission RoleRevokePermission MakeLeader Raise Base Top ClusterTop HeldBack",
+         RoleGrantPermission RoleRevokePermission MakeLeader Raise Base Top ClusterTop HeldBack \
+         List",
     ),
     (Need::WatchedKeys, "Watch"),
     (Need::RootOnKeys, "Permitted"),
