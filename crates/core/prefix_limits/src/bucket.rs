@@ -19,9 +19,10 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Takes the bytes of a committed write.
-    pub fn charge(&mut self, rate: NonZeroU64, bytes: u64, now: Duration) {
-        self.full_at = self.full_after(rate, bytes, now).min(now + BURST + DEBT_MAX);
+    /// Takes the bytes of a write that was committed at a time, which may be before that of the last.
+    pub fn charge(&mut self, rate: NonZeroU64, bytes: u64, at: Duration) {
+        let full_at = self.full_after(rate, bytes, at).min(at + BURST + DEBT_MAX);
+        self.full_at = self.full_at.max(full_at);
     }
 
     /// Returns how long a write must wait, if `ahead_bytes` are charged before it.

@@ -126,30 +126,30 @@ async fn replace(
     limit: Limit,
 ) -> Result<(), Stop> {
     let client = &session.client;
-    let mut known = BTreeSet::from_iter(versions(before, prefix));
-    let is_removal = limit == Limit::default();
+    let old = BTreeSet::from_iter(versions(before, prefix));
+    let version = old.last().map_or(1, |old| old.version.saturating_add(1));
+    let new = (limit != Limit::default()).then_some(StoredLimit { prefix, version, limit });
 
-    // A repeated command stores nothing, because each change of a role expires JWTs.
-    if !is_removal && known.last().is_none_or(|old| old.limit != limit) {
-        let version = known.last().map_or(1, |old| old.version.saturating_add(1));
-        let new = StoredLimit { prefix, version, limit };
-        grant(client, new).await?;
-        known.insert(new);
-    }
+    // A repeated command changes nothing, because each change of a role expires JWTs.
+    if !old.iter().map(|it| it.limit).eq([limit]) {
+        if let Some(new) = new {
+            grant(client, new).await?;
+        }
 
-    // Only a removal revokes the greatest version, so concurrent changes cannot revoke all. It does so
-    // last, so that no older one holds again.
-    let after = permissions(client).await?;
-    let found = BTreeSet::from_iter(versions(&after, prefix));
-    let is_undisturbed = found.is_subset(&known) && (is_removal || found.last() == known.last());
-    let kept = found.last().filter(|_| !(is_removal && is_undisturbed));
-    for old in found.iter().filter(|it| Some(*it) != kept) {
-        revoke(client, *old).await?;
-    }
+        // Of two concurrent changes, at least one sees the other here, and withdraws.
+        let after = permissions(client).await?;
+        if versions(&after, prefix).any(|it| !old.contains(&it) && Some(it) != new) {
+            if let Some(new) = new {
+                revoke(client, new).await?;
+            }
+            let stop = Stop::error(UNMET, "somebody else has changed this limit at the same time");
+            return Err(stop.with_hint("see `etcdctl limit list`, and run the command again"));
+        }
 
-    if !is_undisturbed {
-        let stop = Stop::error(UNMET, "somebody else has changed this limit at the same time");
-        return Err(stop.with_hint("see `etcdctl limit list`, and run the command again"));
+        // The lowest version goes first, so that an interrupted removal lets no older one hold again.
+        for stored in old {
+            revoke(client, stored).await?;
+        }
     }
 
     let (rate, size) = (rate_text(limit.rate.map(u64::from)), size_text(limit.size.map(u64::from)));

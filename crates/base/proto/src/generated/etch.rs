@@ -723,9 +723,11 @@ pub struct SpaceRequest {
     /// Whether to add up by writer, and not by key.
     #[prost(bool, tag = "2")]
     pub by_writer: bool,
-    /// The `next` of the previous page.
+    /// The `next` and the `revision` of the previous page.
     #[prost(message, optional, tag = "3")]
     pub from: ::core::option::Option<Place>,
+    #[prost(int64, tag = "4")]
+    pub revision: i64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SpaceResponse {
@@ -740,6 +742,9 @@ pub struct SpaceResponse {
     pub quota_used_bytes: u64,
     #[prost(int64, tag = "4")]
     pub quota_bytes: i64,
+    /// The last revision that is counted.
+    #[prost(int64, tag = "5")]
+    pub revision: i64,
 }
 /// Each revision counts with its share of its page in the database.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

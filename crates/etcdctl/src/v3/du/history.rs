@@ -37,7 +37,7 @@ pub(super) struct Spaces {
 /// Adds up the revisions by subtree, or by writer if there are no `levels`.
 pub(super) async fn read(session: &Session, levels: Option<Levels>) -> Result<Spaces, Stop> {
     let prefix = session.call.bytes(0).to_vec().into();
-    let mut request = SpaceRequest { prefix, by_writer: levels.is_none(), from: None };
+    let mut request = SpaceRequest { prefix, by_writer: levels.is_none(), from: None, revision: 0 };
     let (mut sums, mut total, mut memory_bytes) =
         (BTreeMap::<Vec<u8>, Sum>::new(), Sum::default(), 0);
 
@@ -66,7 +66,7 @@ pub(super) async fn read(session: &Session, levels: Option<Levels>) -> Result<Sp
             );
         }
 
-        request.from = page.next;
+        (request.from, request.revision) = (page.next, page.revision);
         if request.from.is_none() {
             break page;
         }

@@ -11,6 +11,7 @@ mod account;
 mod claim;
 mod write;
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,6 +21,8 @@ use apply::{Applied, Local, Machine};
 use mvcc::{Event, EventKind, PairRef, Store};
 use parking_lot::RwLock;
 use prefix_limits::{Limit, Prefixes, ROLE, limits_in};
+use proto::raftpb::Entry;
+use proto::stamp::Stamp;
 
 use crate::clock::Clock;
 
@@ -27,15 +30,15 @@ pub use account::{Account, PrefixUsage, Refusal};
 pub use claim::{Claim, Pass, Waiter};
 pub use write::Write;
 
+/// The age up to which a write counts as new. It covers the commit, and the difference between clocks.
+const FRESH_TIME: Duration = Duration::from_secs(1);
+
 /// The accounts of one member.
 pub struct PrefixLimits {
     clock: Arc<dyn Clock>,
     began: Instant,
     /// Spares the writes of a cluster without limits the lock.
     has_limits: AtomicBool,
-    /// Whether a client has written under a limit at this member. Until then, the member may be
-    /// replaying its log, much faster than that was written.
-    is_charging: AtomicBool,
     table: RwLock<Table>,
 }
 
@@ -49,13 +52,7 @@ struct Table {
 impl PrefixLimits {
     pub(crate) fn new(machine: &Machine, clock: Arc<dyn Clock>) -> Self {
         let began = clock.now();
-        let limits = Self {
-            clock,
-            began,
-            has_limits: false.into(),
-            is_charging: false.into(),
-            table: RwLock::default(),
-        };
+        let limits = Self { clock, began, has_limits: false.into(), table: RwLock::default() };
         limits.reload(machine);
         limits
     }
@@ -85,9 +82,6 @@ impl PrefixLimits {
             }
         });
 
-        if !claims.is_empty() && !self.is_charging.load(Ordering::Relaxed) {
-            self.is_charging.store(true, Ordering::Relaxed);
-        }
         claims
     }
 
@@ -99,11 +93,17 @@ impl PrefixLimits {
 
     /// Updates the accounts. Call this after each entry, while the state is still locked.
     #[inline]
-    pub(crate) fn applied(&self, machine: &Machine, applied: &Applied, now: Instant) {
+    pub(crate) fn applied(
+        &self,
+        machine: &Machine,
+        entry: &Entry,
+        applied: &Applied,
+        now: Instant,
+    ) {
         if applied.local.iter().any(|local| matches!(local, Local::AuthChanged { .. })) {
             self.reload(machine);
         } else if self.has_limits.load(Ordering::Relaxed) {
-            self.count(machine.store(), applied, now.saturating_duration_since(self.began));
+            self.count(machine.store(), entry, applied, now.saturating_duration_since(self.began));
         }
     }
 
@@ -139,9 +139,9 @@ impl PrefixLimits {
         *self.table.write() = table;
     }
 
-    fn count(&self, store: &Store, applied: &Applied, now: Duration) {
+    fn count(&self, store: &Store, entry: &Entry, applied: &Applied, now: Duration) {
         let table = self.table.read();
-        let is_charging = self.is_charging.load(Ordering::Relaxed);
+        let lateness = LazyCell::new(|| self.lateness(entry));
 
         // A transaction may change a key twice. The second change then replaces the first one's pair.
         let mut earlier = BTreeMap::<&[u8], u64>::new();
@@ -159,7 +159,7 @@ impl PrefixLimits {
             };
             let old_bytes =
                 replaced.unwrap_or_else(|| event.prev.as_ref().map_or(0, PairRef::size) as u64);
-            accounts.for_each(|account| account.count(old_bytes, new_bytes, is_charging, now));
+            accounts.for_each(|account| account.count(old_bytes, new_bytes, *lateness, now));
         }
 
         // A large delete hides its keys at once, but has its events later. They are never counted.
@@ -171,6 +171,14 @@ impl PrefixLimits {
                 account.recount(|| live_bytes(store, account));
             }
         }
+    }
+
+    /// Returns how long ago an entry should have been applied. A member that replays its log or catches
+    /// up applies writes much faster than they were made, and must not hold that against the writers.
+    fn lateness(&self, entry: &Entry) -> Duration {
+        let age_ms =
+            Stamp::of(&entry.data).map_or(0, |it| self.clock.unix_ms().saturating_sub(it.unix_ms));
+        Duration::from_millis(age_ms).saturating_sub(FRESH_TIME)
     }
 }
 

@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 
 use apply::StampRows;
 use authors::{Authorship, Reader, Series};
-use mvcc::HistoryError;
 use mvcc::kv::KvView;
+use mvcc::{HistoryError, Store};
 use types::{Bucket, RevKey, Revision};
 
 use crate::shared::history::{ViewSource, read_error};
@@ -49,8 +49,27 @@ pub struct SpacePage {
     pub next: Option<RevKey>,
 }
 
-/// Adds up the committed rows of the keys under `prefix`, from the revision `from` on. Each row counts
-/// with its share of its page, as it does for the quota.
+struct Row {
+    key: Vec<u8>,
+    revision: RevKey,
+    is_tombstone: bool,
+    bytes: u64,
+}
+
+impl Row {
+    fn is_live_at(&self, revision: Revision, store: &Store) -> bool {
+        let is_latest = || {
+            store
+                .latest(&self.key)
+                .is_some_and(|it| it.without_value().mod_revision == self.revision.main)
+        };
+        !self.is_tombstone
+            && store.freed_at(&self.key, self.revision).map_or_else(is_latest, |at| at > revision)
+    }
+}
+
+/// Adds up the committed rows of the keys under `prefix`, from `from` up to `last`. Each row counts
+/// with its share of its page, as it does for the quota, and as live if it was current at `last`.
 ///
 /// # Errors
 /// The database cannot be read.
@@ -58,13 +77,19 @@ pub fn space_page(
     state: &State,
     prefix: &[u8],
     from: RevKey,
+    last: Revision,
     grouping: Grouping,
 ) -> Result<SpacePage, HistoryError> {
     let view = state.view();
-    let mut rows: Vec<(Vec<u8>, Revision, u64)> = Vec::new();
+    let mut rows: Vec<Row> = Vec::new();
     let (mut read_bytes, mut names_bytes, mut next) = (0, 0, None);
     let scanned = view.scan_sized(Bucket::Key, &from.to_live(), &mut |key, value, page_share| {
-        let Some((revision, _)) = RevKey::parse(key) else { return ControlFlow::Continue(()) };
+        let Some((revision, is_tombstone)) = RevKey::parse(key) else {
+            return ControlFlow::Continue(());
+        };
+        if revision.main > last {
+            return ControlFlow::Break(());
+        }
         if read_bytes >= READ_BYTES_MAX || names_bytes >= NAMES_BYTES_MAX {
             next = Some(revision);
             return ControlFlow::Break(());
@@ -73,7 +98,7 @@ pub fn space_page(
         read_bytes += page_share;
         if let Some(pair) = KvView::parse(value).ok().filter(|pair| pair.key.starts_with(prefix)) {
             names_bytes += pair.key.len() + ROW_BYTES;
-            rows.push((pair.key.to_vec(), revision.main, page_share));
+            rows.push(Row { key: pair.key.to_vec(), revision, is_tombstone, bytes: page_share });
         }
         ControlFlow::Continue(())
     });
@@ -82,20 +107,18 @@ pub fn space_page(
     let mut are_live = Vec::with_capacity(rows.len());
     for chunk in rows.chunks(LOCKED_KEYS) {
         let published = state.blocking_read();
-        let newest =
-            |key: &[u8]| Some(published.machine.store().latest(key)?.without_value().mod_revision);
-        are_live.extend(chunk.iter().map(|(key, revision, _)| newest(key) == Some(*revision)));
+        are_live.extend(chunk.iter().map(|row| row.is_live_at(last, published.machine.store())));
     }
 
     let source = ViewSource { view: &*view, threads: 1 };
     let stamp_rows = StampRows(&source);
     let mut stamps = Reader::new(&stamp_rows, Series::V3);
     let mut sums = BTreeMap::<Vec<u8>, Space>::new();
-    for ((key, revision, bytes), is_live) in rows.into_iter().zip(are_live) {
+    for (Row { key, revision, bytes, .. }, is_live) in rows.into_iter().zip(are_live) {
         let name = match grouping {
             Grouping::Key => key,
             Grouping::Writer => {
-                author_name(&stamps.stamp(revision.0.cast_unsigned())?.into()).into_bytes()
+                author_name(&stamps.stamp(revision.main.0.cast_unsigned())?.into()).into_bytes()
             }
         };
 

@@ -341,7 +341,7 @@ impl Apply {
                 shared.leasing.applied(&applied.local);
                 shared.logins.applied(machine, &applied.local);
                 shared.quota.applied(&applied);
-                shared.prefix_limits.applied(machine, &applied, ended);
+                shared.prefix_limits.applied(machine, entry, &applied, ended);
                 shared.stats.applied(&applied, took);
                 let rows = OverlayHistory { overlay, view };
                 host.observe(Observed::Applied(entry, &applied, machine, &rows));

@@ -12,6 +12,9 @@ use crate::handle::Handle;
 
 /// The longest sleep of a waiting write, after which it sees a changed limit.
 const POLL_MAX: Duration = Duration::from_millis(100);
+/// A write does not return to a line for a debt of this length. Two busy prefixes are never free at the
+/// same moment, and later writes repay the debt.
+const DEBT_TOLERATED: Duration = Duration::from_secs(1);
 /// How often a write looks whether those in flight have left room for it.
 const IN_FLIGHT_POLL: Duration = Duration::from_millis(5);
 /// The writes that wait for one prefix may take this part of the memory limit, up to the size below.
@@ -74,21 +77,46 @@ impl Handle {
         // A write that cannot fit must not wait to learn that.
         self.check_sizes(write, &mut claims, writer, until).await?;
 
-        // The write waits in one line at a time, and first in that of the lowest rate. In the line of a
-        // parent prefix, it would delay writes that its own limit does not cover. All writes take the
-        // same order, so no two wait for each other.
-        claims.sort_by_cached_key(|claim| (claim.account.rate(), claim.account.prefix().to_vec()));
-        if let Some(claim) = claims.iter().find(|claim| self.is_too_slow(claim, until)) {
-            return Err(self.refuse_for_rate(claim, writer));
-        }
-        let mut passed_rates = Vec::new();
-        for claim in &claims {
-            passed_rates.push(self.wait_for_rate(claim, writer, until).await?);
+        // The write waits in one line at a time, and holds nothing in the other accounts. So it delays
+        // no writes that this limit does not cover, such as those of a parent prefix.
+        let mut has_waited = vec![false; claims.len()];
+        let mut last: Option<(usize, Pass)> = None;
+        while let Some((delay, next)) =
+            self.slowest(&claims, &has_waited, last.as_ref().map(|it| it.0))
+        {
+            drop(last.take());
+            if delay > until - Instant::now() {
+                return Err(self.refuse_for_rate(&claims[next], writer));
+            }
+            last = Some((next, self.wait_for_rate(&claims[next], writer, until).await?));
+            has_waited[next] = true;
         }
 
         // The keys may have changed meanwhile.
-        self.check_sizes(write, &mut claims, writer, until).await?;
+        if last.is_some() {
+            self.check_sizes(write, &mut claims, writer, until).await?;
+        }
         Ok(Pass::new(claims))
+    }
+
+    /// Returns the longest wait and the position of its claim, except for the one that has just `passed`.
+    fn slowest(
+        &self,
+        claims: &[Claim],
+        has_waited: &[bool],
+        passed: Option<usize>,
+    ) -> Option<(Duration, usize)> {
+        let now = self.limits().now();
+        let delay = |position: usize| {
+            let account = &claims[position].account;
+            if has_waited[position] {
+                account.delay(now).saturating_sub(DEBT_TOLERATED)
+            } else {
+                account.delay_in_line(now)
+            }
+        };
+        let others = (0..claims.len()).filter(|position| Some(*position) != passed);
+        others.map(|position| (delay(position), position)).max().filter(|it| !it.0.is_zero())
     }
 
     async fn wait_for_rate(
@@ -98,10 +126,6 @@ impl Handle {
         until: Instant,
     ) -> Result<Pass, LimitError> {
         let (account, now) = (&claim.account, self.limits().now());
-        if account.delay_in_line(now).is_zero() {
-            return Ok(Pass::for_rate(claim));
-        }
-
         let refuse = || self.refuse_for_rate(claim, writer);
         let memory_bytes = (self.memory_limit_bytes() / WAITING_DIVISOR).min(WAITING_BYTES_MAX);
         let _waiter = claim.wait(writer, memory_bytes as u64, now).ok_or_else(refuse)?;
@@ -117,10 +141,6 @@ impl Handle {
             }
         };
         timeout_at(until, in_turn).await.map_err(|_| refuse())
-    }
-
-    fn is_too_slow(&self, claim: &Claim, until: Instant) -> bool {
-        claim.account.delay_in_line(self.limits().now()) > until - Instant::now()
     }
 
     fn refuse_for_rate(&self, claim: &Claim, writer: &str) -> LimitError {

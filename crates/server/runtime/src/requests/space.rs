@@ -2,7 +2,7 @@
 
 use member::shared::space::{Grouping, SpacePage, space_page};
 use mvcc::HistoryError;
-use types::{EtcdError, RevKey};
+use types::{EtcdError, RevKey, Revision};
 
 use crate::handle::Handle;
 
@@ -23,8 +23,9 @@ impl Handle {
         &self,
         prefix: &[u8],
         from: RevKey,
+        last: Revision,
         grouping: Grouping,
     ) -> Result<SpacePage, HistoryError> {
-        space_page(&self.inner().shared.state, prefix, from, grouping)
+        space_page(&self.inner().shared.state, prefix, from, last, grouping)
     }
 }

@@ -17,10 +17,14 @@ pub(crate) async fn space(call: &mut Call, request: SpaceRequest) -> Result<Spac
     catch_up(call).await?;
     call.authorize(|may| may.read(&first_key, &end)).await?;
 
-    // Only committed rows have their place in a page.
-    if request.from.is_none() {
-        call.handle().wait_committed().await?;
-    }
+    // All pages show one revision, so that a busy key is live exactly once. Only committed rows have
+    // their place in a page, and an earlier page may have come from another member.
+    let last = if request.revision > 0 {
+        Revision(request.revision)
+    } else {
+        call.handle().current_revision()
+    };
+    call.handle().wait_committed().await?;
 
     let from = request
         .from
@@ -32,7 +36,7 @@ pub(crate) async fn space(call: &mut Call, request: SpaceRequest) -> Result<Spac
         .api
         .browsing
         .scans
-        .run(move || handle.space_page(&request.prefix, from, grouping))
+        .run(move || handle.space_page(&request.prefix, from, last, grouping))
         .await?;
     let page = page.map_err(|error| {
         Error::new(GrpcCode::Internal, format!("etch: read the database: {error}"))
@@ -48,6 +52,7 @@ pub(crate) async fn space(call: &mut Call, request: SpaceRequest) -> Result<Spac
     Ok(SpaceResponse {
         sums: page.sums.into_iter().map(sum).collect(),
         next: page.next.map(|next| Place { revision: next.main.0, sub: next.sub }),
+        revision: last.0,
         quota_used_bytes: call.handle().quota_used_bytes(),
         quota_bytes: call.handle().options().quota_bytes,
     })

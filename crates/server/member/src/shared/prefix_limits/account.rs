@@ -122,11 +122,6 @@ impl Account {
         &self.prefix
     }
 
-    /// Returns its rate in bytes per second, if it has one.
-    pub fn rate(&self) -> Option<u64> {
-        self.state.lock().limit.rate.map(u64::from)
-    }
-
     pub(super) fn end(&self) -> Option<&[u8]> {
         self.end.as_deref()
     }
@@ -157,18 +152,21 @@ impl Account {
     }
 
     /// Counts a committed change of one key, from a pair of one size to a pair of another.
-    pub(super) fn count(&self, old_bytes: u64, new_bytes: u64, is_charging: bool, now: Duration) {
+    pub(super) fn count(&self, old_bytes: u64, new_bytes: u64, lateness: Duration, now: Duration) {
         let state = &mut *self.state.lock();
         if let Some(live_bytes) = &mut state.live_bytes {
             *live_bytes = (*live_bytes + new_bytes).saturating_sub(old_bytes);
         }
 
         state.written_bytes += new_bytes;
-        state.advance_window(now);
-        state.window.1 += new_bytes;
+        if lateness.is_zero() {
+            state.advance_window(now);
+            state.window.1 += new_bytes;
+        }
 
-        if let Some(rate) = state.limit.rate.filter(|_| is_charging) {
-            state.bucket.charge(rate, new_bytes, now);
+        // A write from before this member's start is not charged at all.
+        if let (Some(rate), Some(at)) = (state.limit.rate, now.checked_sub(lateness)) {
+            state.bucket.charge(rate, new_bytes, at);
         }
     }
 

@@ -64,8 +64,11 @@ impl Claim {
     }
 
     /// Whether it fits if those turn out to change nothing.
+    ///
+    /// Above the size, nothing fits. Otherwise writes at several members could count on the same delete
+    /// again and again.
     pub fn may_fit(&self) -> bool {
-        self.growth.net == 0 || self.account.state.lock().has_room(self.growth.net)
+        self.account.state.lock().has_room(self.growth.net)
     }
 
     /// Counts the write as refused for the size.
@@ -124,7 +127,7 @@ impl Pass {
         Self(claims)
     }
 
-    /// Lets a write pass one rate, while it may still wait for others.
+    /// Lets a write pass one rate, before its size is checked.
     pub fn for_rate(claim: &Claim) -> Self {
         Self::new(vec![Claim { bytes: claim.bytes, ..Claim::new(Arc::clone(&claim.account)) }])
     }

@@ -35,13 +35,8 @@ impl Write<'_> {
         match self {
             Self::Put(put) => visit(put),
             Self::Txn(txn) => {
-                for request in requests(&txn.success).chain(requests(&txn.failure)) {
-                    match request {
-                        Request::RequestPut(put) => visit(put),
-                        Request::RequestTxn(nested) => Write::Txn(nested).visit_puts(visit),
-                        Request::RequestRange(_) | Request::RequestDeleteRange(_) => {}
-                    }
-                }
+                visit_branch(&txn.success, visit);
+                visit_branch(&txn.failure, visit);
             }
         }
     }
@@ -73,9 +68,18 @@ impl Write<'_> {
     }
 }
 
+fn visit_branch(branch: &[RequestOp], visit: &mut impl FnMut(&PutRequest)) {
+    for request in requests(branch) {
+        match request {
+            Request::RequestPut(put) => visit(put),
+            Request::RequestTxn(nested) => Write::Txn(nested).visit_puts(visit),
+            Request::RequestRange(_) | Request::RequestDeleteRange(_) => {}
+        }
+    }
+}
+
 fn branch_growth(branch: &[RequestOp], prefix: &[u8], store: &Store) -> Growth {
     let (mut gross, mut freed) = (0, 0);
-    let mut deletes = Vec::new();
     for request in requests(branch) {
         match request {
             Request::RequestPut(put) => {
@@ -86,13 +90,12 @@ fn branch_growth(branch: &[RequestOp], prefix: &[u8], store: &Store) -> Growth {
             // A nested transaction gets no credit, because it may free the same keys again.
             Request::RequestTxn(nested) => Write::Txn(nested)
                 .visit_puts(&mut |put| gross += added_and_freed(put, prefix, store).0),
-            Request::RequestDeleteRange(delete) => deletes.push(delete),
-            Request::RequestRange(_) => {}
+            Request::RequestDeleteRange(_) | Request::RequestRange(_) => {}
         }
     }
 
     if gross > freed {
-        freed += deleted_bytes(&deletes, prefix, store);
+        freed += deleted_bytes(branch, prefix, store);
     }
     Growth { gross, net: gross.saturating_sub(freed) }
 }
@@ -105,10 +108,15 @@ fn added_and_freed(put: &PutRequest, prefix: &[u8], store: &Store) -> (u64, u64)
     (new.saturating_sub(old), old.saturating_sub(new))
 }
 
-fn deleted_bytes(deletes: &[&DeleteRangeRequest], prefix: &[u8], store: &Store) -> u64 {
+fn deleted_bytes(branch: &[RequestOp], prefix: &[u8], store: &Store) -> u64 {
+    let deletes = Vec::from_iter(requests(branch).filter_map(|request| match request {
+        Request::RequestDeleteRange(delete) => Some(delete),
+        _ => None,
+    }));
+
     // Deletes may overlap, and free a key only once.
     let mut deleted = BTreeMap::new();
-    for DeleteRangeRequest { key, range_end, .. } in deletes {
+    for DeleteRangeRequest { key, range_end, .. } in &deletes {
         let until = match &range_end[..] {
             [] => Some([&key[..], &[0]].concat()),
             [0] => None,
@@ -126,6 +134,11 @@ fn deleted_bytes(deletes: &[&DeleteRangeRequest], prefix: &[u8], store: &Store) 
             }
         });
     }
+
+    // A delete without an end may cover keys that the branch puts again.
+    visit_branch(branch, &mut |put| {
+        deleted.remove(&put.key[..]);
+    });
     deleted.into_values().sum()
 }
 

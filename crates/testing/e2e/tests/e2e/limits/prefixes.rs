@@ -7,6 +7,7 @@ use e2e::etcd::START_TIMEOUT;
 use e2e::v3::json::parse;
 use e2e::v3::typed::{TXN_OPS, prefix_end, with_key};
 use e2e::{Api, Client, Cluster, Etcdctl, Program, SetAtEnd, eventually, metrics};
+use nix::sys::signal::Signal;
 use prost::Message as _;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
@@ -57,20 +58,21 @@ fn a_size_refuses_only_growth_and_all_covering_limits_apply() {
     assert_eq!(client.count("/").unwrap(), 1);
     client.put("/a", [0; 50_000]);
 
-    // A prefix that is already above its limit can still be rewritten, moved and cleaned up.
+    // A transaction's deletes make room, but not with the keys that it puts again.
+    let replace = |deleted: DeleteRangeRequest, keys: &[&str]| {
+        let puts = keys.iter().map(|key| Request::RequestPut(put((*key).into(), 6000)));
+        client.txn(&txn([Request::RequestDeleteRange(deleted)].into_iter().chain(puts))).is_ok()
+    };
+    assert!(replace(delete("/a/old", false), &["/a/new"]));
+    assert!(replace(delete("/a/n", true), &["/a/old"]));
+    let from_key = DeleteRangeRequest { range_end: vec![0].into(), ..delete("/a/", false) };
+    assert!(!replace(from_key, &["/a/old", "/a/new"]));
+
+    // A prefix that is already above its limit can be rewritten and cleaned up, and no more.
     run(&etcdctl, "limit set /a/ --size 1kB");
     assert_full(&client, "/a/old", 6001, "/a/");
+    assert!(!replace(delete("/a/old", false), &["/a/new"]));
     client.put("/a/old", [1; 6000]);
-    let rename = [
-        Request::RequestDeleteRange(delete("/a/old", false)),
-        Request::RequestPut(put("/a/new".into(), 6000)),
-    ];
-    client.txn(&txn(rename)).unwrap();
-    let renames = [
-        Request::RequestDeleteRange(delete("/a/n", true)),
-        Request::RequestPut(put("/a/old".into(), 6000)),
-    ];
-    client.txn(&txn(renames)).unwrap();
     client.put("/a/old", "short");
     client.put("/a/more", [0; 500]);
 
@@ -143,9 +145,10 @@ fn concurrent_changes_leave_one_limit_and_those_that_lose_say_so() {
         });
 
         let limit = &parse(&run(etcdctl, "limit list -w json"))[0];
-        let changed = ["rate", "size"].map(|field| limit[field] == 2);
-        assert!(changed.contains(&true), "{limit}");
-        assert!(changed == [true; 2] || (rate + &size).contains("at the same time"), "{limit}");
+        for (field, error) in [("rate", rate), ("size", size)] {
+            assert!(limit[field].is_u64(), "{limit}");
+            assert!(limit[field] == 2 || error.contains("at the same time"), "{limit} {error}");
+        }
     }
 }
 
@@ -174,6 +177,70 @@ fn a_rate_counts_kept_values_and_its_waiters_do_not_hold_up_the_parent() {
     // The debt does not outlast its rate.
     run(&etcdctl, "limit set /n/c/ --rate 1GB/s");
     run(&etcdctl, "--command-timeout=2s put /n/c/b v");
+}
+
+#[test]
+fn a_transaction_that_waits_for_one_prefix_takes_nothing_from_another() {
+    let cluster = Cluster::start("prefix-siblings", Program::Ours, 1);
+    let (client, etcdctl) = (cluster.connect(0), Etcdctl::ours(cluster.endpoints()));
+    run(&etcdctl, "limit set /a/ --rate 10kB/s");
+    run(&etcdctl, "limit set /b/ --rate 100kB/s");
+    client.put("/b/huge", vec![0; 500_000]);
+
+    std::thread::scope(|scope| {
+        let both =
+            scope.spawn(|| client.put_all(vec![put("/a/t".into(), 60_000), put("/b/t".into(), 1)]));
+        metrics::wait_for(
+            cluster.member(0).client(),
+            "etcd_prefix_waiting_writes{prefix=\"/b/\"} 1",
+        );
+        assert!(client.put("/a/alone", "v") < both.join().unwrap().unwrap());
+    });
+}
+
+#[test]
+fn a_member_that_catches_up_does_not_hold_the_backlog_against_the_writers() {
+    let mut cluster = Cluster::start("prefix-backlog", Program::Ours, 3);
+    let leader = cluster.wait_leader(START_TIMEOUT);
+    let follower = (leader + 1) % 3;
+    run(&Etcdctl::ours(cluster.endpoints()), "limit set /p/ --rate 50kB/s");
+    cluster.connect(follower).put("/p/k", "v");
+
+    cluster.member_mut(follower).signal(Signal::SIGSTOP);
+    for _ in 0..25 {
+        cluster.connect(leader).put("/p/k", [0; 10_000]);
+        e2e::wait::simulate_latency(Duration::from_millis(250));
+    }
+    cluster.member_mut(follower).signal(Signal::SIGCONT);
+    cluster.wait_applied();
+
+    // Charged as new, the backlog would be a debt of four seconds.
+    run(&cluster.member(follower).etcdctl(), "--command-timeout=3s put /p/k v");
+}
+
+#[test]
+fn du_history_counts_a_busy_key_as_live_once() {
+    let cluster = Cluster::start("du-busy", Program::Ours, 1);
+    let (client, has_ended) = (cluster.connect(0), AtomicBool::new(false));
+    let rewrite = || {
+        client
+            .put_all((0..TXN_OPS).map(|number| put(format!("/h/{number}"), 1000)).collect())
+            .unwrap()
+    };
+    rewrite();
+
+    std::thread::scope(|scope| {
+        let _ending = SetAtEnd(&has_ended);
+        scope.spawn(|| {
+            for _ in (0..1000).take_while(|_| !has_ended.load(Ordering::Relaxed)) {
+                rewrite();
+            }
+        });
+        for _ in 0..3 {
+            let space = parse(&run(&Etcdctl::ours(cluster.endpoints()), "du --history -w json"));
+            assert!((128_000..200_000).contains(&space["live_bytes"].as_u64().unwrap()), "{space}");
+        }
+    });
 }
 
 #[test]
