@@ -86,7 +86,7 @@ fn run_all(state: State) {
 #[test]
 fn no_command_is_missing() {
     let groups: BTreeSet<&str> = "lease member endpoint alarm snapshot archive downgrade service \
-                                  auth user role check"
+                                  auth user role check limit cert"
         .split_whitespace()
         .collect();
     let lines: Vec<&str> = cases(State::Healthy).iter().map(|case| case.line).collect();
