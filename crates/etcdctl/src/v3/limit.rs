@@ -72,8 +72,15 @@ fn set(call: &Call) -> Result<(), Stop> {
         let limit = Limit { rate: rate.unwrap_or(kept.rate), size: size.unwrap_or(kept.size) };
         replace(&session, &before, prefix, limit).await?;
 
-        // The limit is stored, so a failure here only loses a warning.
-        drop(ask_members(&session).await);
+        // Clients can write around the limit through a member that does not enforce it. A member that
+        // is down takes no writes, so it is only a warning.
+        let (_, unaware) = ask_members(&session).await?;
+        if !unaware.is_empty() {
+            let text = format!("the limit is stored, but not enforced by {}", unaware.join(", "));
+            return Err(
+                Stop::error(FAILED, text).with_hint("upgrade these members to etch 0.7 or later")
+            );
+        }
         Ok(())
     })
 }
@@ -202,21 +209,21 @@ fn versions<'a>(
     all.filter(move |it| it.prefix == prefix)
 }
 
-/// Returns what the members know of the limits, and warns of those that do not tell.
-async fn ask_members(session: &Session) -> Result<Vec<ListLimitsResponse>, Stop> {
+/// Returns the responses of the members that enforce limits, and the names of those that lack the
+/// feature. Warns of members that do not respond.
+async fn ask_members(session: &Session) -> Result<(Vec<ListLimitsResponse>, Vec<String>), Stop> {
     let members = EachMember::find(session).await?;
-    let responses = members.ask(async |client| client.list_limits().await).await;
+    let responses = members.ask(async |client| client.list_limits().await.map(Some)).await;
 
-    let mut known = Vec::new();
+    let (mut known, mut unaware) = (Vec::new(), Vec::new());
     for (name, response) in responses {
         match response {
-            Ok(response) => known.push(response),
-            Err(why) => caveat(&format!(
-                "warning: {name} did not report its limits: {why}. Only etch 0.7 and later enforce them"
-            )),
+            Ok(Some(response)) => known.push(response),
+            Ok(None) => unaware.push(name),
+            Err(why) => caveat(&format!("warning: {name} did not report its limits: {why}")),
         }
     }
-    Ok(known)
+    Ok((known, unaware))
 }
 
 fn size_text(bytes: Option<u64>) -> String {

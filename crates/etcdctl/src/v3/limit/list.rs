@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli::{Call, Command, Stop, escape};
+use cli::{Call, Command, Stop, caveat, escape};
 use etch_client::history::PrefixUse;
 use gojson::{Object, push_list, push_string};
 use prefix_limits::Limit;
@@ -43,9 +43,13 @@ fn run(call: &Call) -> Result<(), Stop> {
             .map(|(prefix, limit)| (prefix, Row { limit, usage: None }))
             .collect();
 
-        // Each member counts all writes, but only the requests that wait at itself.
-        let reported =
-            ask_members(&session).await?.into_iter().flat_map(|response| response.prefixes);
+        let (responses, unaware) = ask_members(&session).await?;
+        if !unaware.is_empty() {
+            caveat(&format!("warning: limits are not enforced by {}", unaware.join(", ")));
+        }
+
+        // Each member counts the writes of the whole cluster, but only its own waiting requests.
+        let reported = responses.into_iter().flat_map(|response| response.prefixes);
         for PrefixUse { prefix, live_bytes, bytes_per_second, waiting, held_writers } in reported {
             let Some(row) = rows.get_mut(&prefix[..]) else { continue };
             let usage = row.usage.get_or_insert_default();

@@ -493,7 +493,8 @@ fn limits_pass_through_a_go_leaders_snapshot_and_a_rollback() {
     // Go's members store the limit, and enforce nothing.
     let set = Etcdctl::ours(cluster.endpoints()[..1].to_vec())
         .run(&["limit", "set", "/a/", "--size", "1kB"]);
-    assert!(set.stderr.contains("Only etch 0.7 and later enforce them"), "{}", set.stderr);
+    assert!(set.stderr.contains("stored, but not enforced by m0, m1"), "{}", set.stderr);
+    assert_eq!(set.exit, e2e::Exit::Code(1));
     for number in 0..50 {
         cluster.connect(0).put(format!("/a/{number}"), [0; 100]);
     }
