@@ -6,12 +6,12 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// A full bucket holds the bytes of this time.
+/// A full bucket holds what the rate allows in this time.
 const BURST: Duration = Duration::from_secs(1);
 /// Debt beyond this time is forgiven, so that a write can always pass within a request's timeout.
 const DEBT_MAX: Duration = Duration::from_secs(4);
 
-/// Times are measured from any fixed moment.
+/// The bucket of one rate. All its times count from one moment, which the caller chooses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Bucket {
     /// When the bucket is full again.
@@ -19,7 +19,7 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Takes the bytes of a write that was committed at a time, which may be before that of the last.
+    /// Charges a write that was made at the time `at`. That may be earlier than the previous charge.
     pub fn charge(&mut self, rate: NonZeroU64, bytes: u64, at: Duration) {
         let full_at = self.full_after(rate, bytes, at).min(at + BURST + DEBT_MAX);
         self.full_at = self.full_at.max(full_at);

@@ -11,8 +11,8 @@ use super::{Levels, PARTS_MAX};
 use crate::v3::session::{BAD_FEATURE, FAILED, Session, failed};
 use crate::v3::show::{Show, text_or_base64};
 
-/// Revisions arrive in no order of their keys, so all subtrees are in memory. This is for their names,
-/// and for [`SUM_BYTES`] each.
+/// Revisions are not sorted by key, so the sums of all subtrees stay in memory. This bounds that memory,
+/// counting each subtree's name and [`SUM_BYTES`].
 const MEMORY_BYTES_MAX: usize = 1 << 30;
 const SUM_BYTES: usize = 100;
 

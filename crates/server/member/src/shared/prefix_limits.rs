@@ -37,7 +37,7 @@ const FRESH_TIME: Duration = Duration::from_secs(1);
 pub struct PrefixLimits {
     clock: Arc<dyn Clock>,
     began: Instant,
-    /// Spares the writes of a cluster without limits the lock.
+    /// Whether `table` has any account. If not, writes skip its lock.
     has_limits: AtomicBool,
     table: RwLock<Table>,
 }
@@ -57,7 +57,7 @@ impl PrefixLimits {
         limits
     }
 
-    /// Returns the time on the scale of the accounts.
+    /// Returns the time since this member started, which is the clock of all accounts.
     pub fn now(&self) -> Duration {
         self.clock.now() - self.began
     }
@@ -107,13 +107,15 @@ impl PrefixLimits {
         }
     }
 
-    /// Starts over after a snapshot has replaced the state. Call this while the state is locked.
+    /// Reads the limits and counts the sizes again, because a snapshot has replaced the state. Call this
+    /// while the state is locked.
     pub(crate) fn snapshot_installed(&self, machine: &Machine) {
         self.table.read().accounts.iter().for_each(|account| account.forget_size());
         self.reload(machine);
     }
 
-    /// Reads the limits from their role. A prefix that keeps a limit also keeps its account.
+    /// Rebuilds the table from the permissions of [`ROLE`]. A prefix that was limited before keeps its
+    /// account, with its counters and waiting writes.
     fn reload(&self, machine: &Machine) {
         let permissions = machine.auth().permissions(ROLE).unwrap_or_default();
         let limits = limits_in(permissions.iter().map(|it| (&it.key[..], &it.range_end[..])));
@@ -162,7 +164,8 @@ impl PrefixLimits {
             accounts.for_each(|account| account.count(old_bytes, new_bytes, *lateness, now));
         }
 
-        // A large delete hides its keys at once, but has its events later. They are never counted.
+        // A large delete hides its keys at once, but its events come later and do not pass through here.
+        // So the prefixes that lose keys are counted again.
         if applied.deferred_keys > 0 {
             let loses_keys = |it: &&Arc<Account>| {
                 store.is_deleting_between(applied.revision, it.prefix(), it.end())

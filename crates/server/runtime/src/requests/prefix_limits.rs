@@ -12,8 +12,8 @@ use crate::handle::Handle;
 
 /// The longest sleep of a waiting write, after which it sees a changed limit.
 const POLL_MAX: Duration = Duration::from_millis(100);
-/// A write does not return to a line for a debt of this length. Two busy prefixes are never free at the
-/// same moment, and later writes repay the debt.
+/// A write that has waited for a prefix does not wait for it again, unless its debt exceeds this. Two
+/// busy prefixes are rarely free of debt at the same moment, so a write to both would never pass.
 const DEBT_TOLERATED: Duration = Duration::from_secs(1);
 /// How often a write looks whether those in flight have left room for it.
 const IN_FLIGHT_POLL: Duration = Duration::from_millis(5);
@@ -130,7 +130,7 @@ impl Handle {
         let memory_bytes = (self.memory_limit_bytes() / WAITING_DIVISOR).min(WAITING_BYTES_MAX);
         let _waiter = claim.wait(writer, memory_bytes as u64, now).ok_or_else(refuse)?;
 
-        // The turn lasts until the pass counts, or the next write would use the same bytes.
+        // The lock is held until the bytes are reserved. Otherwise the next write would get them too.
         let in_turn = async {
             let _turn = account.turn.lock().await;
             loop {
@@ -169,7 +169,7 @@ impl Handle {
                 self.linearize().await.map_err(LimitError::Failed)?;
                 has_caught_up = true;
             } else if claim.may_fit() && Instant::now() < until {
-                // The writes in flight decide. They may fail, or be counted already.
+                // Only reservations are in the way. Their writes may fail, or be applied already, so wait.
                 sleep(IN_FLIGHT_POLL).await;
             } else {
                 return Err(LimitError::Refused(

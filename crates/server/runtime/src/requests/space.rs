@@ -10,7 +10,7 @@ impl Handle {
     /// Waits until all applied writes are in the database, where [`Handle::space_page`] finds them.
     ///
     /// # Errors
-    /// The commit takes too long, or the member stops.
+    /// Fails if the database is not written within the request timeout, or if the member stops.
     pub async fn wait_committed(&self) -> Result<(), EtcdError> {
         self.commit_view().await.map(drop)
     }

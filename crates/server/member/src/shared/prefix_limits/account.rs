@@ -33,7 +33,7 @@ pub(super) struct State {
     bucket: Bucket,
     /// `None` without a size limit.
     pub(super) live_bytes: Option<u64>,
-    /// This member's writes that have passed, and are not finished.
+    /// The size of this member's writes that were admitted, and are not finished.
     pub(super) passed_bytes: u64,
     /// By how much those may grow the live data.
     pub(super) passed_growth: u64,
@@ -128,7 +128,8 @@ impl Account {
 
     /// `count` returns the size of the live data, and is called only if that is needed and unknown.
     pub(super) fn set_limit(&self, limit: Limit, count: impl FnOnce() -> u64) {
-        // Only `Apply` changes the size, so it cannot change during the count. Writes need the lock.
+        // The count runs without the lock, so that requests do not wait for it. That is safe because
+        // only `Apply`, the caller, changes the size.
         let known = self.state.lock().live_bytes;
         let live_bytes = limit.size.map(|_| known.unwrap_or_else(count));
 

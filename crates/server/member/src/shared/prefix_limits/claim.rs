@@ -18,7 +18,7 @@ pub struct Claim {
     pub account: Arc<Account>,
     /// The size of the write's puts under the prefix.
     bytes: u64,
-    /// Until this is measured, all keys count as new.
+    /// Until [`Claim::measure`] is called, this assumes that all keys are new.
     growth: Growth,
     /// Whether a put keeps its value, whose size the request does not tell.
     keeps_value: bool,
@@ -35,7 +35,7 @@ impl Claim {
         self.keeps_value |= put.ignore_value;
     }
 
-    /// Compares the write with the keys that it changes.
+    /// Replaces the estimates of `bytes` and `growth`, using the stored values of the write's keys.
     pub fn measure(&mut self, write: Write<'_>, store: &Store) {
         self.bytes = write.bytes(self.account.prefix(), store);
         self.growth = write.growth(self.account.prefix(), store);
@@ -49,7 +49,8 @@ impl Claim {
         is_ample && !self.keeps_value && state.waiting == 0 && state.delay(0, now).is_zero()
     }
 
-    /// Whether the write fits into the size, whatever the writes in flight at this member do.
+    /// Whether the prefix stays within its size limit, even if all of this member's writes in flight
+    /// succeed too.
     pub fn fits(&self) -> bool {
         let passed_growth = {
             let state = self.account.state.lock();
@@ -63,10 +64,11 @@ impl Claim {
         passed_growth == 0 && self.may_fit()
     }
 
-    /// Whether it fits if those turn out to change nothing.
+    /// Whether the prefix stays within its size limit if the writes in flight add nothing.
     ///
-    /// Above the size, nothing fits. Otherwise writes at several members could count on the same delete
-    /// again and again.
+    /// This is false for a prefix that is already above the limit, even if the write frees as much as
+    /// it adds. Otherwise writes at several members could each take credit for the same delete, and
+    /// grow the prefix without bound.
     pub fn may_fit(&self) -> bool {
         self.account.state.lock().has_room(self.growth.net)
     }
@@ -113,8 +115,8 @@ impl Drop for Waiter<'_> {
     }
 }
 
-/// A write that has passed limits. Until it is applied, only this keeps the next write from using the
-/// same bytes.
+/// Reserves an admitted write's bytes in its accounts until this is dropped. Accounts count a write only
+/// when it is applied, so without the reservation, concurrent writes would all get the same room.
 #[must_use = "keep it until the write is applied"]
 #[derive(Default)]
 pub struct Pass(Vec<Claim>);

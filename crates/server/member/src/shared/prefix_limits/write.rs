@@ -20,12 +20,12 @@ pub enum Write<'a> {
     Txn(&'a TxnRequest),
 }
 
-/// By how many bytes a write changes the live data of a prefix, at most.
+/// Upper bounds for the bytes that a write adds to the live data of a prefix.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Growth {
     /// What its puts add.
     pub(super) gross: u64,
-    /// What remains after what it frees. Another write may free the same bytes first.
+    /// `gross` minus what the write frees. This holds only if no other write frees those bytes first.
     pub(super) net: u64,
 }
 

@@ -16,12 +16,13 @@ use crate::shared::history::ViewSource;
 use crate::shared::space::{author_name, key_text};
 use crate::steps::handles::DutiesHandles;
 
-/// A survey reads the whole database. So the next one needs a change of this part of the quota, and
-/// waits for this time plus [`BACKOFF_FACTOR`] times the last one's duration.
+/// A survey reads the whole database, so it is repeated only after the size has changed by the quota
+/// divided by this.
 const CHANGE_DIVISOR: u64 = 50;
+/// The pause between surveys is this, plus [`BACKOFF_FACTOR`] times the last one's duration.
 const BACKOFF: Duration = Duration::from_secs(10);
 const BACKOFF_FACTOR: u32 = 50;
-/// This part of the rows, the newest, shows who adds the most.
+/// The newest tenth of the rows shows who adds the most.
 const NEWEST_DIVISOR: usize = 10;
 
 #[derive(Default)]
