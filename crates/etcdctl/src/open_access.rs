@@ -1,6 +1,6 @@
-//! Warns after `auth enable` if clients without a login can still write.
+//! Finds out what clients without a login may do, and warns after `auth enable` if they can still write.
 //!
-//! Never:      writes, or fails the command: auth is already enabled.
+//! Never:      writes; fails `auth enable`, because auth is already enabled.
 //! Source:     docs/guides/auth.md.
 
 use std::time::Duration;
@@ -9,7 +9,7 @@ use cli::{hint, note};
 use etch_client::browse::{SessionResponse, covers};
 use etch_client::etcdserverpb::{AuthStatusRequest, RangeRequest};
 use etch_client::v2::Get;
-use etch_client::{Client, Config};
+use etch_client::{Client, Config, Error};
 use futures_util::future::join_all;
 
 /// Timeout for the check of one endpoint. One that does not respond in time is skipped.
@@ -50,7 +50,7 @@ impl Opening {
             }
             Self::V2Guests | Self::V2GuestsOnGo => {
                 "to stop that: `ETCDCTL_API=2 etcdctl --username root role revoke guest --path '/*' \
-                 --write`; with --readwrite, guests cannot read either"
+                 --readwrite`; with --write, guests can still read"
             }
         }
     }
@@ -75,6 +75,17 @@ pub(crate) async fn warn(mut config: Config) {
         note(&format!("warning: {}", opening.warning()));
         hint(&crate::isolated::direct(opening.remedy()));
     }
+}
+
+/// Whether v3 auth keeps v2's guests out, although their role allows them to write all keys. Call
+/// this only if the role does.
+pub(crate) async fn are_guests_kept_out(mut config: Config) -> Result<bool, Error> {
+    config.user = None;
+    let client = Client::new(config)?;
+
+    // Go's etcd has no such rule.
+    let Some(rights) = client.rights(false).await? else { return Ok(false) };
+    Ok(of_etch(&client, rights).await.is_empty())
 }
 
 async fn openings(member: &Client, has_certificate: bool) -> Vec<Opening> {

@@ -32,7 +32,7 @@ async fn enable(call: &Call) -> Result<(), Stop> {
 }
 
 /// Returns the settings with which a v3 client reaches the same members.
-fn v3_config(call: &Call, client: &Client) -> Config {
+pub(super) fn v3_config(call: &Call, client: &Client) -> Config {
     let path = |flag| {
         let given = call.globals.text(flag).map(PathBuf::from);
         given.or_else(|| global_flags::variable(flag).map(PathBuf::from))

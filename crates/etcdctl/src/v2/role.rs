@@ -3,10 +3,12 @@
 //! Source:     etcdctl 3.4.
 
 use cli::{Command, Flag, Kind, Stop, escape, print};
-use etch_client::v2::{Access, Client, canonical_path};
+use etch_client::v2::{Access, Client, Permissions, canonical_path};
 
+use super::auth::v3_config;
 use super::session::{self, Call};
 use super::stop::{misused, refused};
+use crate::open_access::are_guests_kept_out;
 
 pub(crate) const COMMAND: Command = Command::group(
     "role",
@@ -14,13 +16,15 @@ pub(crate) const COMMAND: Command = Command::group(
     &[ADD, GET, LIST, REMOVE, GRANT, REVOKE],
 );
 
-/// The flags of `grant` and `revoke`.
-const FLAGS: &[Flag] = &[
-    Flag::new(&["path"], Kind::Text, "a key, or a prefix followed by `*`"),
-    Flag::new(&["read"], Kind::Switch, "read access"),
-    Flag::new(&["write"], Kind::Switch, "write access"),
-    Flag::new(&["readwrite", "rw"], Kind::Switch, "read and write access"),
-];
+const PATH: Flag = Flag::new(&["path"], Kind::Text, "a key, or a prefix followed by `*`");
+const READ: Flag = Flag::new(&["read"], Kind::Switch, "read access");
+const WRITE: Flag = Flag::new(&["write"], Kind::Switch, "write access");
+const READ_WRITE: Flag = Flag::new(&["readwrite", "rw"], Kind::Switch, "read and write access");
+const ADMIT_GUESTS: Flag = Flag::new(
+    &["admit-guests"],
+    Kind::Switch,
+    "with v3 auth, let everybody use what remains of the role guest",
+);
 
 const ADD: Command =
     Command::new("add", "<role>", "create a role", &[], |call| session::run(call, add));
@@ -70,10 +74,13 @@ async fn remove(call: &Call) -> Result<(), Stop> {
     print(&format!("Role {name} removed\n"))
 }
 
-const GRANT: Command =
-    Command::new("grant", "<role>", "grant a role access to a path", FLAGS, |call| {
-        session::run(call, grant)
-    });
+const GRANT: Command = Command::new(
+    "grant",
+    "<role>",
+    "grant a role access to a path",
+    &[PATH, READ, WRITE, READ_WRITE],
+    |call| session::run(call, grant),
+);
 
 async fn grant(call: &Call) -> Result<(), Stop> {
     let (path, access) = path_and_access(call)?;
@@ -83,17 +90,45 @@ async fn grant(call: &Call) -> Result<(), Stop> {
     print(&format!("Role {name} updated\n"))
 }
 
-const REVOKE: Command =
-    Command::new("revoke", "<role>", "revoke a role's access to a path", FLAGS, |call| {
-        session::run(call, revoke)
-    });
+const REVOKE: Command = Command::new(
+    "revoke",
+    "<role>",
+    "revoke a role's access to a path",
+    &[PATH, READ, WRITE, READ_WRITE, ADMIT_GUESTS],
+    |call| session::run(call, revoke),
+);
 
 async fn revoke(call: &Call) -> Result<(), Stop> {
     let (path, access) = path_and_access(call)?;
     let (client, name) = client_and_name(call).await?;
-    call.in_time(client.role(&name)).await.map_err(refused)?;
+    let role = call.in_time(client.role(&name)).await.map_err(refused)?;
+
+    let may_open = name == "guest"
+        && !call.flags.is("admit-guests")
+        && would_admit(&role.permissions, &path, access);
+    if may_open && are_guests_kept_out(v3_config(call, &client)).await.map_err(Stop::plain)? {
+        let stop = Stop::plain(
+            "v3 auth keeps guests out only while their role may write all keys, so this would give \
+             everybody the role's other permissions",
+        );
+        return Err(stop.with_hint("revoke those first; to let guests in, add --admit-guests"));
+    }
+
     call.in_time(client.revoke_path(&name, &path, access)).await.map_err(refused)?;
     print(&format!("Role {name} updated\n"))
+}
+
+/// Whether a revoke ends the role's write access to all keys, and leaves it other access.
+fn would_admit(permissions: &Permissions, path: &str, access: Access) -> bool {
+    let is_all = |pattern: &String| ["*", "/*"].contains(&pattern.as_str());
+    let remaining = |patterns: &[String], is_revoked: bool| {
+        Vec::from_iter(patterns.iter().filter(|it| !is_revoked || *it != path).cloned())
+    };
+    let read = remaining(permissions.read(), !matches!(access, Access::Write));
+    let write = remaining(permissions.write(), !matches!(access, Access::Read));
+
+    let loses_all = permissions.write().iter().any(is_all) && !write.iter().any(is_all);
+    loses_all && !(read.is_empty() && write.is_empty())
 }
 
 fn path_and_access(call: &Call) -> Result<(String, Access), Stop> {

@@ -233,11 +233,19 @@ fn guests_keep_the_read_access_that_root_has_left_them() {
     let requests = ["GET /v2/keys/k", "PUT /v2/keys/k", "GET /v2/auth/users", "POST /v2/members"];
     assert_eq!(requests.map(|it| status(server, "", it, "")), [401; 4], "the default role");
 
+    // A revoke opens nothing unless the operator asks for that.
+    let revoke = "v2 -u root:pw role revoke guest --write --path '/*'";
+    site.fails(revoke, &["--admit-guests"]);
+    site.ok("v2 -u root:pw auth disable");
+    site.fails(revoke, &["--admit-guests"]);
+    site.ok("v2 -u root:pw auth enable");
+    assert_eq!(requests.map(|it| status(server, "", it, "")), [401; 4], "after the refusal");
+
     for (change, expected) in [
         // Nobody has chosen the write access that remains.
         ("revoke guest --read", [401; 4]),
         ("grant guest --read", [401; 4]),
-        ("revoke guest --write", [200, 401, 401, 401]),
+        ("revoke guest --write --admit-guests", [200, 401, 401, 401]),
     ] {
         site.ok(&format!("v2 -u root:pw role {change} --path '/*'"));
         assert_eq!(requests.map(|it| status(server, "", it, "")), expected, "{change}");

@@ -109,7 +109,7 @@ fn v3_users_can_render_if_v2_has_auth_but_no_keys() {
 fn enable_v2_auth(access: &str) -> String {
     format!(
         "export ETCDCTL_API=2; etcdctl user add root:r; etcdctl auth enable
-        etcdctl -u root:r role revoke guest --path '/*' {access}"
+        etcdctl -u root:r role revoke guest --path '/*' {access} --admit-guests"
     )
 }
 
