@@ -39,6 +39,8 @@ pub struct Options {
     pub bcrypt_cost: u32,
     /// Whether `MemberList` needs no login while auth is on, `--auth-open-member-list`.
     pub is_member_list_open: bool,
+    /// The DNS settings, from which the console derives the names of services.
+    pub dns: Option<proto::etch::Dns>,
     /// Where requests are recorded, `--audit-log`.
     pub audit: Option<Arc<dyn Audit>>,
 }
@@ -47,6 +49,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             max_txn_ops: 128,
+            dns: None,
             watch_progress_notify_interval: Duration::from_secs(600),
             tokens: TokenIssuer::Simple,
             bcrypt_cost: passwords::DEFAULT_COST,

@@ -41,6 +41,7 @@ pub use large::{LargeResponse, Part};
 pub use messages::{Batch, Output, PREFIX_BYTES, Requests, Responses};
 pub use method::Method;
 pub use methods::Shape;
+pub use proto::etch::Dns;
 pub use services::browse::{InstanceCounts, SAMPLE_INTERVAL, instance_counts};
 pub use services::load::{Load, Traffic};
 pub use subjects::{KeySubject, Subjects, keys_in};

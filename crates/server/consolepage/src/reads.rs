@@ -5,6 +5,7 @@ const V3_READS: &[&str] = &[
     "auth/authenticate",
     "auth/role/get",
     "auth/role/list",
+    "auth/status",
     "auth/user/get",
     "auth/user/list",
     "cluster/member/list",

@@ -18,8 +18,8 @@ use httpserver::reply::{self, Reply};
 
 use crate::http::path;
 
+pub use guard::ConsoleOptions;
 pub(crate) use guard::Visitor;
-pub use guard::{ConsoleDns, ConsoleOptions};
 pub(crate) use sampler::sample;
 
 /// The page sends its credentials here, because a reverse proxy may use `Authorization` itself.
@@ -92,7 +92,11 @@ pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Par
         return refuse("etch: the console is read-only here; see --console-write");
     }
     let target = parts.uri.path_and_query().map_or("", |target| &target.as_str()[API.len()..]);
-    let Ok(uri) = target.parse::<Uri>() else { return Route::Done(reply::bad_request()) };
+
+    // In HTTP/2, only the URI has the host. Without it, the page would count as another site's.
+    let mut uri = parts.uri.clone().into_parts();
+    uri.path_and_query = target.parse().ok();
+    let Ok(uri) = Uri::from_parts(uri) else { return Route::Done(reply::bad_request()) };
     parts.uri = uri;
     route
 }
@@ -105,10 +109,11 @@ fn access(options: &ConsoleOptions, visitor: &Visitor) -> Reply {
         "closed": visitor.closed,
         "read_only": visitor.read_only,
         "is_proxied": visitor.is_proxied,
+        "is_v2_exempt": visitor.is_v2_exempt,
         "name": options.label.name,
         "color": options.label.color,
     });
-    if let Some(ConsoleDns { addresses, prefix, zones }) = &options.dns {
+    if let Some(api::Dns { addresses, prefix, zones }) = &options.dns {
         json["dns"] =
             serde_json::json!({ "addresses": addresses, "prefix": prefix, "zones": zones });
     }

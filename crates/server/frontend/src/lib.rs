@@ -21,7 +21,7 @@ mod slow_request;
 mod upload;
 mod waiting;
 
-pub use self::console::{ConsoleDns, ConsoleOptions};
+pub use self::console::ConsoleOptions;
 pub use client_names::ClientNames;
 pub use httpserver::{Limits, RequestBody};
 pub use router::{Router, Scope, Security, serve_connection};

@@ -27,9 +27,16 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
         watch_progress_notify_interval: config.watch_progress_interval(),
         tokens,
         bcrypt_cost: config.bcrypt_cost,
+        dns: dns(config),
         audit: None,
         is_member_list_open: config.flags.auth_open_member_list,
     })
+}
+
+pub(crate) fn dns(config: &Config) -> Option<api::Dns> {
+    let dns = config.dns.clone()?;
+    let addresses = dns.addresses.iter().map(ToString::to_string).collect();
+    Some(api::Dns { addresses, prefix: dns.prefix, zones: dns.zones })
 }
 
 /// Reads the keys, if tokens are signed.

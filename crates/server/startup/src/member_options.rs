@@ -9,7 +9,7 @@ use config::url::texts;
 use config::{ClusterState, Config, EndpointUrl, QuotaAlarm};
 use disk::Disk;
 use frontend::grpc::GrpcOptions;
-use frontend::{ConsoleDns, ConsoleOptions, Limits};
+use frontend::{ConsoleOptions, Limits};
 use httpserver::WebPages;
 use osdisk::OsDisk;
 use runtime::{
@@ -178,13 +178,10 @@ fn own_names(config: &Config) -> BTreeSet<String> {
 }
 
 pub(crate) fn console_options(config: &Config) -> ConsoleOptions {
-    let dns = config.dns.clone();
-    let dns =
-        dns.map(|it| ConsoleDns { addresses: it.addresses, prefix: it.prefix, zones: it.zones });
     ConsoleOptions {
         writes: config.flags.console_write,
         host_names: own_names(config),
-        dns,
+        dns: crate::api_options::dns(config),
         needs_certificates: config.needs_client_certificates(),
         label: config.console_label.clone(),
     }

@@ -93,6 +93,7 @@ impl Emulation {
             has_leader,
             max_txn_ops: TXN_OPS_MAX,
             max_request_bytes: REQUEST_MAX_BYTES,
+            dns: None,
         })
     }
 

@@ -24,6 +24,19 @@ pub struct SessionResponse {
     pub max_txn_ops: i64,
     #[prost(int64, tag = "6")]
     pub max_request_bytes: i64,
+    /// Absent if the member does not serve DNS, or if the client is not admitted to v3.
+    #[prost(message, optional, tag = "7")]
+    pub dns: ::core::option::Option<Dns>,
+}
+/// A member's `--listen-dns`, `--dns-prefix` and `--dns-zones`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Dns {
+    #[prost(string, repeated, tag = "1")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "2")]
+    pub prefix: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub zones: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoreSession {
@@ -290,7 +303,7 @@ pub struct LeaseEntry {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocksRequest {
-    /// Only locks whose name begins with this.
+    /// Only locks whose keys begin with this.
     #[prost(bytes = "bytes", tag = "1")]
     pub prefix: ::prost::bytes::Bytes,
 }
@@ -306,9 +319,15 @@ pub struct LocksResponse {
 pub struct LockQueue {
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
-    /// The first one holds the lock.
+    /// The first one holds the lock, unless `is_blocked`.
     #[prost(message, repeated, tag = "2")]
     pub contenders: ::prost::alloc::vec::Vec<Contender>,
+    /// Whether an older key under the name makes all contenders wait, as that of a lock `NAME/users` does.
+    #[prost(bool, tag = "3")]
+    pub is_blocked: bool,
+    /// That key; empty if the user may not read it.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub blocker: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Contender {
@@ -904,6 +923,11 @@ pub struct PrefixUse {
     /// Up to 16 writers that this member has delayed or refused in the last 15 s.
     #[prost(string, repeated, tag = "5")]
     pub held_writers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The limit in bytes per second, and in bytes; 0 for none.
+    #[prost(uint64, tag = "6")]
+    pub rate: u64,
+    #[prost(uint64, tag = "7")]
+    pub size: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SearchRequest {

@@ -50,7 +50,9 @@ fn run(call: &Call) -> Result<(), Stop> {
 
         // Each member counts the writes of the whole cluster, but only its own waiting requests.
         let reported = responses.into_iter().flat_map(|response| response.prefixes);
-        for PrefixUse { prefix, live_bytes, bytes_per_second, waiting, held_writers } in reported {
+        for PrefixUse { prefix, live_bytes, bytes_per_second, waiting, held_writers, .. } in
+            reported
+        {
             let Some(row) = rows.get_mut(&prefix[..]) else { continue };
             let usage = row.usage.get_or_insert_default();
             usage.bytes_per_second = usage.bytes_per_second.max(bytes_per_second);

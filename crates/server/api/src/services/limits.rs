@@ -38,6 +38,8 @@ pub(crate) async fn list(call: &mut Call, _: ListLimitsRequest) -> Result<ListLi
         bytes_per_second: usage.recent_rate,
         waiting: usage.waiting,
         held_writers: usage.held_writers,
+        rate: usage.limit.rate.map_or(0, u64::from),
+        size: usage.limit.size.map_or(0, u64::from),
     };
     Ok(ListLimitsResponse { prefixes: call.handle().prefix_usage().into_iter().map(row).collect() })
 }

@@ -20,22 +20,11 @@ pub struct ConsoleOptions {
     /// The names, in lower case, that the operator has given this member.
     pub host_names: BTreeSet<String>,
     /// The settings of DNS, if this member answers it.
-    pub dns: Option<ConsoleDns>,
+    pub dns: Option<api::Dns>,
     /// Whether TLS clients need a certificate.
     pub needs_certificates: bool,
     /// The cluster's name and colour.
     pub label: Label,
-}
-
-/// Where this member answers DNS, and from which keys.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConsoleDns {
-    /// `--listen-dns`.
-    pub addresses: Vec<SocketAddr>,
-    /// `--dns-prefix`.
-    pub prefix: String,
-    /// `--dns-zones`.
-    pub zones: Vec<String>,
 }
 
 /// The console's restrictions on one request, which apply on top of the user's permissions.
@@ -44,6 +33,8 @@ pub(crate) struct Visitor {
     pub(crate) closed: Option<Closed>,
     pub(super) read_only: Option<ReadOnly>,
     pub(super) is_proxied: bool,
+    /// Whether v2 stays open while v3 auth is on.
+    pub(super) is_v2_exempt: bool,
     pub(super) reads_v2: bool,
     pub(super) writes_v2: bool,
     pub(super) writes_v3: bool,
@@ -113,6 +104,7 @@ impl Visitor {
             closed,
             read_only,
             is_proxied,
+            is_v2_exempt: context.v2_enabled && !context.v2_needs_v3_root,
             reads_v2: checks_v2 || !needs_login,
             writes_v2: writes(checks_v2),
             writes_v3: writes(has_v3_auth),

@@ -67,7 +67,7 @@ pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<
         let leases = machine.leases();
         let contenders = leases.keys(id).filter_map(|key| {
             let name = key.strip_suffix(suffix.as_bytes())?;
-            let is_wanted = name.starts_with(&request.prefix) && rights.may_read(key);
+            let is_wanted = key.starts_with(&request.prefix) && rights.may_read(key);
             let latest = machine.store().latest(key).filter(|_| is_wanted)?;
             Some((key.slice_ref(name), latest.clone()))
         });
@@ -78,7 +78,10 @@ pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<
     let is_cut = found.len() > CONTENDERS_MAX;
     found.truncate(CONTENDERS_MAX);
     let handle = call.handle().clone();
-    let locks = call.api.browsing.pages.run(move || queues(&handle, found)).await?;
+    let mut locks = call.api.browsing.pages.run(move || queues(&handle, found)).await?;
+    for lock in locks.iter_mut().filter(|lock| !rights.may_read(&lock.blocker)) {
+        lock.blocker = Bytes::new();
+    }
     rights.confirm(call, false).await?;
     Ok(pb::LocksResponse { locks, is_cut })
 }
@@ -98,9 +101,30 @@ fn queues(handle: &Handle, contenders: Vec<(Bytes, Latest)>) -> Vec<pb::LockQueu
     }
     let queue = |(name, mut contenders): (Bytes, Vec<pb::Contender>)| {
         contenders.sort_by_key(|contender| contender.create_revision);
-        pb::LockQueue { name, contenders }
+        let first = contenders[0].create_revision;
+        let blocker = handle.with_machine_blocking(|machine| older_key(machine, &name, first));
+        pb::LockQueue {
+            name,
+            contenders,
+            is_blocked: blocker.is_some(),
+            blocker: blocker.unwrap_or_default(),
+        }
     };
     queues.into_iter().map(queue).collect()
+}
+
+/// Returns the oldest key under a lock's name, if it was created before `revision`. Clients wait for
+/// every such key, whether or not it belongs to the lock.
+fn older_key(machine: &Machine, name: &[u8], revision: i64) -> Option<Bytes> {
+    let [from, until] = [b"/", b"0"].map(|end| [name, end].concat());
+    let mut oldest = (revision, None);
+    machine.store().scan_latest(&from, Some(&until), CONTENDERS_MAX, |latest| {
+        let KvView { key, create_revision, .. } = latest.without_value();
+        if create_revision.0 < oldest.0 {
+            oldest = (create_revision.0, Some(key));
+        }
+    });
+    oldest.1.map(Bytes::copy_from_slice)
 }
 
 /// Passes the leases after `after` to `wants_more` until it returns false, and lets others run

@@ -141,6 +141,7 @@ pub(crate) async fn session(call: &mut Call, _: pb::SessionRequest) -> Result<pb
     let handle = call.handle();
     let is_admitted = v3.iter().chain(&v2).any(|store| store.is_admitted);
     let name = handle.membership().members.get(&handle.local()).map(|it| it.name.clone());
+    let dns = call.api.options.dns.clone().filter(|_| v3.as_ref().is_some_and(|it| it.is_admitted));
     Ok(pb::SessionResponse {
         v3,
         v2,
@@ -148,6 +149,7 @@ pub(crate) async fn session(call: &mut Call, _: pb::SessionRequest) -> Result<pb
         has_leader: handle.leader().is_some(),
         max_txn_ops: number(call.api.options.max_txn_ops),
         max_request_bytes: number(handle.options().max_request_bytes),
+        dns,
     })
 }
 
