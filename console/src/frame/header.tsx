@@ -2,6 +2,7 @@
 
 import { CircleUser, LogIn, LogOut, Menu as MenuIcon, Search, Settings2 } from "lucide";
 import { t } from "../messages";
+import { showName } from "../model/access";
 import { isServedByEtcdctl, rightsIn, session } from "../server/session";
 import { Button } from "../ui/button";
 import { Tag } from "../ui/layout";
@@ -16,7 +17,7 @@ import "./header.css";
 
 export function Header({ onSignIn }: { onSignIn: () => void }) {
   const { user, isAuthOn } = rightsIn(store.value.name);
-  const name = user || (isAuthOn ? "" : rightsIn("v3").user);
+  const name = showName(user || (isAuthOn ? "" : rightsIn("v3").user));
   const access = session.value?.access;
   const openPalette = () => {
     overlay.value = "palette";

@@ -8,7 +8,7 @@ import { isWaiting } from "../server/waiting";
 import { Icon } from "../ui/icon";
 import { TONE_ICONS, type Tone } from "../ui/layout";
 import { linkTo, view } from "../ui/route";
-import { takesPart } from "../views/cluster/members";
+import { takesPart, votersWithoutQuorum } from "../views/cluster/members";
 import { usePoll } from "../views/cluster/polling";
 import { findings, isGone, isOld, knownArchive, refreshHealth } from "../views/cluster/state";
 import { clusterStats, Stats } from "../views/overview/stats";
@@ -29,7 +29,7 @@ export function Health() {
 
   const cluster = isAdmitted && (isGone.value || !isOld.value) ? knownCluster.value : null;
   const [tone, text] = cluster ? summaryOfFindings() : summaryOfSession();
-  const up = cluster?.members.filter(takesPart).length ?? 0;
+  const up = cluster && (votersWithoutQuorum(cluster) ?? cluster.members.filter(takesPart).length);
   return (
     <>
       <button type="button" class={`health ${tone}`} popovertarget={id}>

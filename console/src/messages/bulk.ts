@@ -39,6 +39,18 @@ export const bulk = {
   encodingUnicode: ["UTF-8 or UTF-16", "UTF-8 或 UTF-16"],
   intoFolder: ["Destination folder", "导入到文件夹"],
   cutPrefix: ["Prefix to strip from the imported keys", "从文件的键中去掉的前缀"],
+  outsideOfFolder: [
+    "{key} is a full name outside of {folder}. To move the keys there, enter their old folder as the prefix to strip.",
+    "{key} 是完整名称，且不在 {folder} 中。如需导入到该文件夹，请将它们原来的文件夹填为要去掉的前缀。",
+  ],
+  lacksCutPrefix: [
+    "{key} does not begin with {prefix}. Correct the prefix to strip.",
+    "{key} 不以 {prefix} 开头。请修改要去掉的前缀。",
+  ],
+  fullOrRelative: [
+    "All names begin with {folder}, so they may be full or relative. If they are full, enter that as the prefix to strip. Otherwise add it to the destination too.",
+    "所有名称都以 {folder} 开头，可能是完整名称，也可能是相对名称。若是完整名称，请将其填为要去掉的前缀；否则请同时将其追加到目标文件夹。",
+  ],
   subjectItems: ["{count:selected item|selected items}", "所选的 {count} 项"],
   subjectItemsIn: [
     "{count:selected item|selected items} in {folder}",
@@ -135,6 +147,14 @@ export const bulk = {
   undoKeptEnded: [
     "Skipped {count:key|keys} whose lease or TTL has expired.",
     "有 {count} 个键的租约或存活时间已结束，未恢复。",
+  ],
+  undoKeptHomeless: [
+    "Skipped {count:key|keys} whose directory has expired or was deleted.",
+    "已跳过 {count} 个键，因为其所在目录已过期或被删除。",
+  ],
+  undoKeptLocks: [
+    "Skipped {count:lock key|lock keys}, because a place in a queue cannot be restored.",
+    "已跳过 {count} 个锁的键，因为队列中的位置无法恢复。",
   ],
   undoCompacted: [
     "The deleted values have been compacted. To get them from the archive or a snapshot, use etcdctl revert with --from and --to-revision {revision}.",

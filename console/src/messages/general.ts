@@ -25,7 +25,7 @@ export const general = {
     "A lease deletes its keys when its owner stops renewing it. To make one:",
     "租约的持有者停止续约后，其键会被删除。创建一个租约：",
   ],
-  leaseRevoked: ["Revoked the lease {id}.", "已撤销租约 {id}。"],
+  leaseRevoked: ["Revoked the lease {id}.", "已吊销租约 {id}。"],
   locksAre: [
     "Each lock and election appears here, with its holder and waiters. To take one:",
     "每个锁和选举都会连同持有者和等待者显示在这里。获取一个锁：",

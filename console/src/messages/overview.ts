@@ -309,6 +309,7 @@ export const overview = {
   quorum: ["Quorum", "法定人数"],
   upOfVoters: ["{up} of {voters}", "{up} / {voters}"],
   mayFail: ["{count:member|members} may fail", "可容忍 {count} 个成员故障"],
+  quorumHolds: ["Present: {needed} are needed", "已满足：至少需要 {needed} 个"],
   noneMayFail: ["Cannot tolerate another failure", "不能再有成员故障"],
   singleMember: ["No fault tolerance", "只有一个成员，无法容忍故障"],
   quorumLost: ["Lost: {needed} are needed", "已丢失：至少需要 {needed} 个"],

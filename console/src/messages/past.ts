@@ -31,5 +31,13 @@ export const past = {
     "This value had a lease that has expired. Without it, the key would never expire. To bring it back anyway, create the key again.",
     "此值绑定的租约已过期。没有租约，该键将永不过期。如仍需恢复，请重新创建该键。",
   ],
+  restoreHomeless: [
+    "The directory {key} has expired or was deleted. Create it first, with its TTL if it had one.",
+    "目录 {key} 已过期或被删除。请先创建该目录；如果它原来有 TTL，请一并设置。",
+  ],
+  restoreLock: [
+    "This key was a place in a lock's queue. Restored, it would be last in the queue, even if its holder has exited.",
+    "此键曾是锁队列中的一个位置。恢复后它将排在队尾，即使其持有者已经退出。",
+  ],
   valueRestored: ["Restored {key}.", "已恢复 {key}。"],
 } as const;

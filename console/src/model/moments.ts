@@ -15,6 +15,7 @@ const AMOUNT = /(\d+(?:\.\d+)?) ?(\p{L}+) ?/gu;
 const DAY = /^(?:(\d{4})[-/.年](\d\d?)[-/.月](\d\d?)日?|(today|今天)|(yesterday|昨天))(?:t|,? ?)/;
 const TIME =
   /^(\d\d?):(\d\d?)(?::(\d\d?)(?:[.,](\d+))?)? ?(am|pm)? ?(z|utc|(?:utc)?([+-])(\d\d)(?::?([0-5]\d))?)?$/;
+const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
 const DAY_MS = 86_400_000;
 const HALF_HOUR_MS = 1_800_000;
 
@@ -26,11 +27,20 @@ export function parseMoment(typed: string, now: number): Moment {
   )?.[1];
   const revision = Number(digits?.replaceAll(",", ""));
   if (revision > 0) return { revision };
-  const ms = ago(text, now) ?? absolute(text, now);
+  const ms = ago(text, now) ?? absolute(withNumericDate(text), now);
   if (ms === null || ms <= 0) throw new Refusal("badMoment", { text: typed });
   if (ms > now) throw new Refusal("futureMoment", { text: typed });
-  return { ms };
+
+  // Changes shows whole seconds, so such a time includes the changes within that second.
+  const isWholeSecond = /\d:\d\d?:\d\d?(?![.,\d])/.test(text);
+  return { ms: isWholeSecond ? Math.min(ms + 999, now) : ms };
 }
+
+/** Turns a date as the English page shows it, `jan 8, 2027`, into `2027-1-8`. */
+const withNumericDate = (text: string): string =>
+  text.replace(/^([a-z]{3}) (\d\d?), (\d{4})/, (all, month: string, day, year) =>
+    MONTHS.includes(month) ? `${year}-${MONTHS.indexOf(month) + 1}-${day}` : all,
+  );
 
 /** Reads a length of time such as `1h 30m`, or a number of seconds. Rounds up to whole seconds. */
 export function parseSeconds(typed: string): number | null {

@@ -1,8 +1,9 @@
 /** SkyDNS's records as instances of services, tested with the vectors of the crate `registry`. */
 
-import { type Bytes, fromText, show, showShort, toArray } from "./bytes";
+import { type Bytes, fromText, show, showShort, slice, toArray } from "./bytes";
 import { fieldsOf } from "./json";
 import { Refusal } from "./refusal";
+import { foldersAbove } from "./spans";
 
 /** A member's `--listen-dns`, `--dns-prefix` and `--dns-zones`. */
 export interface Dns {
@@ -21,6 +22,7 @@ export interface SkyRecord {
   weight: number;
   /** Followed by the metadata, as `name=value`. */
   tags: string[];
+  group?: string;
 }
 
 /** Why an instance is out of service. */
@@ -153,6 +155,7 @@ export function readRecord(path: string, value: Bytes, zoneLabels = 0): SkyRecor
     endpoint: `${host.includes(":") ? `[${host}]` : host}:${number("port")}`,
     priority: number("priority") || 10,
     weight: number("weight") || 100,
+    group: read("group") as string,
     tags: all
       .slice(0, TAGS_MAX)
       .map((tag) => showShort(fromText(tag)))
@@ -257,25 +260,76 @@ export class Zones {
       if (entry.status && (!entry.id || seen.has(name))) continue;
       seen.add(name);
       service.entries.push(entry);
-      if (entry.record instanceof Refusal) service.broken++;
-      else if (entry.record.endpoint) service[entry.status?.state ?? "instances"]++;
     }
-    // An instance of `eu.web` also serves `web`.
-    for (const { key, instances } of services.values()) {
-      for (let end = key.length; instances > 0 && end > 0; end = key.lastIndexOf("/", end - 1)) {
-        const served = services.get(key.slice(0, end) as Bytes);
-        if (served) served.isDown = false;
+
+    // DNS answers for a name with all keys at and below it: `web` has the instances of `eu.web` too.
+    for (const entry of [...services.values()].flatMap((it) => it.entries)) {
+      const path = entry.id ? `${entry.service}/${entry.id}` : entry.service;
+      for (const folder of foldersAbove(`${path}/` as Bytes, "/")) {
+        const key = slice(folder, 0, -1);
+        if (key !== entry.service)
+          services.get(key)?.entries.push({ ...entry, id: slice(path as Bytes, folder.length) });
       }
     }
+    for (const service of services.values()) count(service);
     return [...services.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 }
 
+/** Counts the entries of a service, without those that DNS leaves out for their group. */
+function count(service: Service): void {
+  const group = answeredGroup(service.entries);
+  for (const { record, status } of service.entries) {
+    if (record instanceof Refusal) service.broken++;
+    else if (record.endpoint && (!group || !record.group || record.group === group))
+      service[status?.state ?? "instances"]++;
+  }
+  service.isDown &&= service.instances === 0;
+}
+
+/** Returns the only group that DNS answers with, if any. This follows `keep_one_group` in `zones`. */
+function answeredGroup(entries: Entry[]): string {
+  const served = entries
+    .toSorted((a, b) => (a.key < b.key ? -1 : 1))
+    .flatMap(({ key, record, status }) =>
+      status || record instanceof Refusal
+        ? []
+        : { depth: key.split("/").length, group: record.group ?? "" },
+    );
+
+  // The shortest key decides. The search ends at a shorter one without a group.
+  let [shortest = { depth: 0, group: "" }] = served;
+  const searched: typeof served = [];
+  for (const next of served) {
+    if (next.depth < shortest.depth && !next.group) break;
+    if (next.depth < shortest.depth) shortest = next;
+    searched.push(next);
+  }
+
+  const { depth, group } = shortest;
+  const hasRival = searched.some((it) => it.depth === depth && it.group && it.group !== group);
+  return hasRival ? "" : group;
+}
+
+/** Whether a name contains a text, in any case. */
+export const contains = (name: string, text: string): boolean =>
+  name.toLowerCase().includes(text.toLowerCase());
+
 /** Whether the ID, the address or a tag contains a text. */
 export const mentions = ({ id, record }: Entry, text: string): boolean =>
-  show(id).includes(text) ||
+  contains(show(id), text) ||
   (!(record instanceof Refusal) &&
-    [record.endpoint, ...record.tags].some((it) => it.includes(text)));
+    [record.endpoint, ...record.tags].some((it) => contains(it, text)));
+
+/** Returns the number of passing instances. One that serves several services counts once. */
+export function countInstances(services: Service[]): number {
+  const passing = ({ service, record, status }: Entry, listedIn: Service) =>
+    !status && !(record instanceof Refusal) && record.endpoint && service === listedIn.key;
+  return services.reduce(
+    (sum, it) => sum + it.entries.filter((entry) => passing(entry, it)).length,
+    0,
+  );
+}
 
 /** Broken records and instances that are out of service come first, or nobody would find them among thousands. */
 export function inOrder(entries: Entry[]): Entry[] {

@@ -46,6 +46,21 @@ export function withoutKeys(span: Span, keys: Bytes[]): Span[] {
   return within(span, gaps).filter(({ until }) => until !== "\0");
 }
 
+/** Returns the keys of `spans` that are in none of `others`, as the fewest spans and in order. */
+export const without = (spans: Span[], others: Span[]): Span[] =>
+  complement([...complement(spans), ...others]);
+
+function complement(spans: Span[]): Span[] {
+  const gaps: Span[] = [];
+  let from = NO_BYTES;
+  for (const span of spans.toSorted((a, b) => (a.from < b.from ? -1 : 1))) {
+    if (span.from > from) gaps.push({ from, until: span.from });
+    if (!span.until) return gaps;
+    if (span.until > from) from = span.until;
+  }
+  return [...gaps, { from, until: NO_BYTES }];
+}
+
 /** Whether one of `allowed` holds all of `span`. */
 export const covers = (allowed: Span[], span: Span): boolean =>
   within(span, allowed).some(({ from, until }) => from === span.from && until === span.until);

@@ -1,12 +1,12 @@
 /** YAML, in a file of its own because the library is loaded only when it is needed. */
 
 import {
+  Document,
   isCollection,
   isMap,
   isNode,
   isScalar,
   parseAllDocuments,
-  stringify,
   visit,
   type YAMLMap,
 } from "yaml";
@@ -67,13 +67,22 @@ function checkKeys(map: YAMLMap): void {
   }
 }
 
-export const writeYaml = (content: object): string =>
-  stringify(content, {
-    lineWidth: 0,
-    compat: "yaml-1.1",
-    blockQuote: !hasBlankValue(content),
-    aliasDuplicateObjects: false,
+/** Characters that YAML does not allow, or reads as a line end, unless they are escaped. */
+const SPECIAL = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
+
+export function writeYaml(content: object): string {
+  const document = new Document(content, { compat: "yaml-1.1", aliasDuplicateObjects: false });
+
+  // The library writes these characters as they are. Only double quotes can hold their escapes.
+  visit(document, {
+    Scalar(_, node) {
+      if (String(node.value).search(SPECIAL) >= 0) node.type = "QUOTE_DOUBLE";
+    },
   });
+  return document
+    .toString({ lineWidth: 0, blockQuote: !hasBlankValue(content) })
+    .replace(SPECIAL, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
 
 /** The library loses spaces when it writes a value of only white space as a block scalar. */
 const hasBlankValue = (content: object): boolean =>

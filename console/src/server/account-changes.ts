@@ -1,21 +1,40 @@
 /**
- * Changes to users and roles, each with its undo. An undo reads the current state and sends only
- * the requests that are still needed, so it can be retried after any failure. It refuses to
- * overwrite what somebody else has changed since.
+ * Changes to users and roles, each with its outcome and its undo. An undo reads the current state and
+ * sends only the requests that are still needed, so it can be retried after any failure. It refuses
+ * to overwrite what somebody else has changed since.
  */
 
+import {
+  type AccountList,
+  accessOf,
+  type Grant,
+  grantsOf,
+  named,
+  onSpan,
+  type Role,
+} from "../model/access";
 import { Refusal } from "../model/refusal";
-import type { AccountList, Accounts, Grant } from "./accounts";
+import { ACCOUNTS, type Accounts } from "./accounts";
 
 export interface AccountChange {
+  /** Returns the users and roles after the change; `before` itself if there is nothing to change. */
+  outcome(before: AccountList): AccountList;
   /** `before` was read just before the change; the table on screen may be older. */
   apply(accounts: Accounts, before: AccountList): Promise<unknown>;
   undo?(accounts: Accounts, before: AccountList): Promise<void>;
+  /** Returns what the undo would make of `now`, if that can give anybody new access. */
+  undone?(before: AccountList, now: AccountList): AccountList;
 }
 
 /** Adds a user; with `null`, one without a password. */
 export const addUser = (name: string, password: string | null): AccountChange => ({
-  apply: (accounts, { users }) => accounts.addUser(unused(name, users), password),
+  outcome: (list) => ({ ...list, users: [...list.users, { name, roles: [] }] }),
+  async apply(accounts, { users }) {
+    await accounts.addUser(unused(name, users), password);
+    // Auth cannot be turned on until the user root has the role root. v2 grants it by itself.
+    if (name === "root" && !holds(await accounts.list(), name, "root"))
+      await accounts.setRole(name, "root", true);
+  },
   async undo(accounts) {
     const user = named((await accounts.list()).users, name);
     if (user?.roles.some((role) => name !== "root" || role !== "root"))
@@ -26,11 +45,16 @@ export const addUser = (name: string, password: string | null): AccountChange =>
 
 /** Deletes a user. There is no undo, because the password cannot be read. */
 export const deleteUser = (name: string): AccountChange => ({
+  outcome: (list) =>
+    named(list.users, name)
+      ? { ...list, users: list.users.filter((it) => it.name !== name) }
+      : list,
   apply: (accounts) => accounts.deleteUser(name),
 });
 
 /** Adds a role without permissions. */
 export const addRole = (name: string): AccountChange => ({
+  outcome: (list) => withRole(list, { name, grants: [] }),
   apply: (accounts, { roles }) => accounts.addRole(unused(name, roles)),
   async undo(accounts, before) {
     const now = await accounts.list();
@@ -44,15 +68,30 @@ export const addRole = (name: string): AccountChange => ({
 
 /** Deletes a role. The undo restores its permissions and grants it to its former users. */
 export const deleteRole = (name: string): AccountChange => ({
+  outcome: (list) =>
+    named(list.roles, name)
+      ? { ...list, roles: list.roles.filter((it) => it.name !== name) }
+      : list,
   apply: (accounts) => accounts.deleteRole(name),
+  undone: (before, now) => withRole(now, { name, grants: grantsOf(before, name) }),
   async undo(accounts, before) {
     const wanted = grantsOf(before, name);
     const existing = named((await accounts.list()).roles, name);
     if (!existing) await accounts.addRole(name);
-    const held = existing?.grants ?? [];
+
     // The former users must not receive the permissions of someone else's new role.
-    if (except(held, wanted).length > 0) throw new Refusal("roleRecreated", { name });
-    for (const grant of except(wanted, held)) await accounts.setGrant(name, grant, true);
+    const isWanted = (it: Grant) => accessOf(onSpan(wanted, it.span))?.includes(it.access);
+    if (!(existing?.grants ?? []).every(isWanted)) throw new Refusal("roleRecreated", { name });
+
+    // Writing comes first, because v2's guests are kept out while their role may write all keys.
+    const writesFirst = wanted.toSorted(
+      (a, b) => Number(a.access === "READ") - Number(b.access === "READ"),
+    );
+    for (const it of writesFirst)
+      await accounts.setAccess(name, it, accessOf(onSpan(wanted, it.span)));
+
+    // v2's users keep the name of a deleted role. If one lacks it, somebody has revoked it since.
+    if (accounts === ACCOUNTS.v2) return;
     for (const user of (await accounts.list()).users) {
       if (holds(before, user.name, name) && !user.roles.includes(name))
         await accounts.setRole(user.name, name, true);
@@ -62,7 +101,16 @@ export const deleteRole = (name: string): AccountChange => ({
 
 /** Grants a role to a user, or revokes it. */
 export const setRole = (user: string, role: string, isHeld: boolean): AccountChange => ({
+  outcome(list) {
+    if (holds(list, user, role) === isHeld) return list;
+    const rolesOf = (old: string[]) => (isHeld ? [...old, role] : old.filter((it) => it !== role));
+    const users = list.users.map((it) =>
+      it.name === user ? { ...it, roles: rolesOf(it.roles) } : it,
+    );
+    return { ...list, users };
+  },
   apply: (accounts) => accounts.setRole(user, role, isHeld),
+  undone: (_, now) => setRole(user, role, !isHeld).outcome(now),
   async undo(accounts, before) {
     const wasHeld = holds(before, user, role);
     if (holds(await accounts.list(), user, role) !== wasHeld)
@@ -70,57 +118,60 @@ export const setRole = (user: string, role: string, isHeld: boolean): AccountCha
   },
 });
 
-/** The `before` of each undo that has begun. Its retry may find any intermediate state. */
-const begun = new WeakSet<AccountList>();
+/** Adds permissions to what a role has, or takes them away, one after the other. */
+export function setGrants(role: string, grants: Grant[], isHeld: boolean): AccountChange {
+  const accessIn = (list: AccountList, { span }: Grant) =>
+    accessOf(onSpan(grantsOf(list, role), span));
+  const step = (list: AccountList, grant: Grant): AccountList => {
+    const all = grantsOf(list, role);
+    const held = onSpan(all, grant.span);
+    const access = isHeld ? accessOf([...held, grant]) : accessOf(held, grant.access);
+    if (access === accessOf(held)) return list;
+    const others = all.filter((it) => !held.includes(it));
+    return withRole(list, {
+      name: role,
+      grants: access ? [...others, { ...grant, access }] : others,
+    });
+  };
+  const outcome = (before: AccountList) => grants.reduce(step, before);
 
-/** Adds a permission to a role, or removes it. */
-export const setGrant = (role: string, grant: Grant, isHeld: boolean): AccountChange => ({
-  apply: (accounts) => accounts.setGrant(role, grant, isHeld),
-  async undo(accounts, before) {
-    const onSpan = (list: AccountList) =>
-      grantsOf(list, role).filter((it) => hasSameSpan(it, grant));
-    const wanted = onSpan(before);
-    if (!begun.has(before)) {
-      const now = onSpan(await accounts.list());
-      const isOurs = (it: Grant) => isHeld && grant.access.includes(it.access);
-      const wasRevoked = isHeld && now.length === 0 && wanted.length > 0;
-      if (wasRevoked || !except(now, wanted).every(isOurs))
+  // The retry of an undo may find any intermediate state.
+  let hasUndoBegun = false;
+  return {
+    outcome,
+    undone(before, now) {
+      const onOurSpans = (list: AccountList) =>
+        grants.flatMap(({ span }) => onSpan(grantsOf(list, role), span));
+      const others = grantsOf(now, role).filter((it) => !onOurSpans(now).includes(it));
+      return withRole(now, { name: role, grants: [...others, ...onOurSpans(before)] });
+    },
+    async apply(accounts, before) {
+      let list = before;
+      for (const grant of grants) {
+        list = step(list, grant);
+        await accounts.setAccess(role, grant, accessIn(list, grant));
+      }
+    },
+    async undo(accounts, before) {
+      const [now, after] = [await accounts.list(), outcome(before)];
+      const isOurs = (it: Grant) =>
+        [before, after].some((list) => accessIn(list, it) === accessIn(now, it));
+      if (!hasUndoBegun && !grants.every(isOurs))
         throw new Refusal("accountChanged", { name: role });
-      begun.add(before);
-    }
-    const grantMissing = async () => {
-      for (const it of except(wanted, onSpan(await accounts.list())))
-        await accounts.setGrant(role, it, true);
-    };
-    // Granting comes first: in v3 it usually replaces the permission, without a gap for clients.
-    await grantMissing();
-    if (!isHeld) return;
-    // v2 lists READWRITE as two permissions.
-    const added = except(onSpan(await accounts.list()), wanted).filter((it) =>
-      grant.access.includes(it.access),
-    );
-    for (const it of added) await accounts.setGrant(role, it, false);
-    // v3 can hold several permissions on one span, and revokes them together.
-    if (added.length > 0 && wanted.length > 0) await grantMissing();
-  },
+      hasUndoBegun = true;
+      for (const it of grants.toReversed())
+        await accounts.setAccess(role, it, accessIn(before, it));
+    },
+  };
+}
+
+export const withRole = (list: AccountList, role: Role): AccountList => ({
+  ...list,
+  roles: [...list.roles.filter((it) => it.name !== role.name), role],
 });
-
-const named = <T extends { name: string }>(all: T[], name: string) =>
-  all.find((it) => it.name === name);
-
-const grantsOf = ({ roles }: AccountList, role: string): Grant[] =>
-  named(roles, role)?.grants ?? [];
 
 const holds = ({ users }: AccountList, user: string, role: string): boolean =>
   named(users, user)?.roles.includes(role) ?? false;
-
-const hasSameSpan = ({ span: a }: Grant, { span: b }: Grant): boolean =>
-  a.from === b.from && a.until === b.until;
-
-const except = (grants: Grant[], others: Grant[]): Grant[] =>
-  grants.filter(
-    (it) => !others.some((other) => hasSameSpan(it, other) && it.access === other.access),
-  );
 
 /** In v2, adding an existing name would silently change that account. */
 function unused(name: string, taken: { name: string }[]): string {

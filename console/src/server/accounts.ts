@@ -1,33 +1,21 @@
 /** Users and roles of either store. */
 
+import {
+  type Access,
+  type AccountList,
+  accessOf,
+  type Grant,
+  grantsOf,
+  isOneKey,
+  named,
+  onSpan,
+} from "../model/access";
 import { type Bytes, fromBase64, fromText, toBase64, toText } from "../model/bytes";
-import { below, only, type Span } from "../model/spans";
-import { call, request } from "./http";
+import { below, only } from "../model/spans";
+import { call, isUnsupported, request } from "./http";
 import type { StoreName } from "./session";
+import { ensure } from "./settle";
 import { rangeOf } from "./v3";
-
-export const ACCESSES = ["READ", "WRITE", "READWRITE"] as const;
-export type Access = (typeof ACCESSES)[number];
-
-export interface Grant {
-  span: Span;
-  access: Access;
-}
-
-export interface User {
-  name: string;
-  roles: string[];
-}
-
-export interface Role {
-  name: string;
-  grants: Grant[];
-}
-
-export interface AccountList {
-  users: User[];
-  roles: Role[];
-}
 
 export interface Accounts {
   list(): Promise<AccountList>;
@@ -38,9 +26,13 @@ export interface Accounts {
   setRole(user: string, role: string, isHeld: boolean): Promise<unknown>;
   addRole(name: string): Promise<unknown>;
   deleteRole(name: string): Promise<unknown>;
-  setGrant(role: string, grant: Grant, isGranted: boolean): Promise<unknown>;
+  /** Makes a role allow exactly `access` on the keys of a grant; with `null`, nothing. */
+  setAccess(role: string, keys: Omit<Grant, "access">, access: Access | null): Promise<unknown>;
   enable(): Promise<unknown>;
 }
+
+/** This v3 role stores the limits of prefixes, and gives no access. */
+const LIMITS_ROLE = "etch-limits";
 
 export async function permitted(store: StoreName, user: string, key: Bytes) {
   const request = { v2: store === "v2", user, key: toBase64(key) };
@@ -51,41 +43,32 @@ export async function permitted(store: StoreName, user: string, key: Bytes) {
   return { reading: found.reading_roles ?? [], writing: found.writing_roles ?? [] };
 }
 
-export const isOneKey = (span: Span): boolean => span.until === only(span.from).until;
-
-/** The fields of each permission as they are stored, because a revocation must repeat them. */
-const storedRanges = new WeakMap<Grant, object>();
+async function v3Grants(role: string): Promise<Grant[]> {
+  type PermissionJson = { permType?: Access; key?: string; range_end?: string };
+  const { perm = [] } = await call<{ perm?: PermissionJson[] }>("auth/role/get", { role });
+  return perm.map(({ permType = "READ", key, range_end }) => {
+    const [from, until] = [fromBase64(key), fromBase64(range_end)];
+    const orNone = (it: Bytes) => (it === "\0" ? ("" as Bytes) : it);
+    const span = until ? { from: orNone(from), until: orNone(until) } : only(from);
+    return { span, access: permType, range: { key, range_end } };
+  });
+}
 
 const v3: Accounts = {
   async list() {
-    type PermissionJson = { permType?: Access; key?: string; range_end?: string };
-    const grantOf = ({ permType = "READ", key, range_end }: PermissionJson): Grant => {
-      const [from, until] = [fromBase64(key), fromBase64(range_end)];
-      const orNone = (it: Bytes) => (it === "\0" ? ("" as Bytes) : it);
-      const span = until ? { from: orNone(from), until: orNone(until) } : only(from);
-      const grant = { span, access: permType };
-      storedRanges.set(grant, { key, range_end });
-      return grant;
-    };
     const user = async (name: string) => {
       const { roles = [] } = await call<{ roles?: string[] }>("auth/user/get", { name });
       return { name, roles };
     };
-    const role = async (name: string) => {
-      const { perm = [] } = await call<{ perm?: PermissionJson[] }>("auth/role/get", {
-        role: name,
-      });
-      return { name, grants: perm.map(grantOf) };
-    };
+    const role = async (name: string) => ({ name, grants: await v3Grants(name) });
     const { users = [] } = await call<{ users?: string[] }>("auth/user/list");
     const { roles = [] } = await call<{ roles?: string[] }>("auth/role/list");
-    return { users: await inBatches(users, user), roles: await inBatches(roles, role) };
+    const giveAccess = roles.filter((name) => name !== LIMITS_ROLE);
+    return { users: await inBatches(users, user), roles: await inBatches(giveAccess, role) };
   },
-  async addUser(name, password) {
+  addUser(name, password) {
     const login = password === null ? { options: { no_password: true } } : { password };
-    await call("auth/user/add", { name, ...login });
-    // Auth cannot be turned on until the user root has the role root. v2 grants it by itself.
-    if (name === "root") await this.setRole(name, "root", true);
+    return call("auth/user/add", { name, ...login });
   },
   setPassword: (name, password) => call("auth/user/changepw", { name, password }),
   deleteUser: (name) => call("auth/user/delete", { name }),
@@ -95,12 +78,26 @@ const v3: Accounts = {
       : call("auth/user/revoke", { name: user, role }),
   addRole: (name) => call("auth/role/add", { name }),
   deleteRole: (role) => call("auth/role/delete", { role }),
-  setGrant(role, grant, isGranted) {
-    const { span } = grant;
-    const range =
-      storedRanges.get(grant) ?? (isOneKey(span) ? { key: toBase64(span.from) } : rangeOf(span));
-    if (!isGranted) return call("auth/role/revoke", { role, ...range });
-    return call("auth/role/grant", { name: role, perm: { permType: grant.access, ...range } });
+  async setAccess(role, { span, range }, access) {
+    const read = async () => onSpan(await v3Grants(role), span);
+    let held = await read();
+    if (accessOf(held) === access) return;
+
+    const usual = isOneKey(span) ? { key: toBase64(span.from) } : rangeOf(span);
+    const perm = { permType: access, ...(range ?? held[0]?.range ?? usual) };
+    const grant = () => call("auth/role/grant", { name: role, perm });
+
+    // A grant usually replaces the permission on its keys, without a gap for clients.
+    if (access) {
+      await grant();
+      held = await read();
+      if (accessOf(held) === access) return;
+    }
+
+    // But if another range begins at the same key, it may be added instead. A revoke removes both.
+    const ranges = new Map(held.map((it) => [JSON.stringify(it.range), it.range]));
+    for (const stored of ranges.values()) await call("auth/role/revoke", { role, ...stored });
+    if (access) await grant();
   },
   enable: () => call("auth/enable"),
 };
@@ -137,18 +134,80 @@ const v2: Accounts = {
     put("users", user, { user, [isHeld ? "grant" : "revoke"]: [role] }),
   addRole: (role) => put("roles", role, { role }),
   deleteRole: (name) => request(pathOf("roles", name), { method: "DELETE" }),
-  setGrant(role, { span, access }, isGranted) {
+  async setAccess(role, { span }, access) {
+    const held = onSpan(grantsOf(await v2.list(), role), span);
     const patterns = [`${toText(span.from)}${isOneKey(span) ? "" : "*"}`];
-    const kv = {
-      read: access === "WRITE" ? [] : patterns,
-      write: access === "READ" ? [] : patterns,
-    };
-    return put("roles", role, { role, [isGranted ? "grant" : "revoke"]: { kv } });
+    const permissions = (parts: Access | null) => ({
+      kv: {
+        read: parts?.includes("READ") ? patterns : [],
+        write: parts?.includes("WRITE") ? patterns : [],
+      },
+    });
+
+    // v2 refuses to grant what a role has, and to revoke what it lacks.
+    const added = access && accessOf([{ access }], accessOf(held) ?? undefined);
+    const removed = accessOf(held, access ?? undefined);
+    if (added || removed)
+      await put("roles", role, { role, grant: permissions(added), revoke: permissions(removed) });
   },
   enable: () => request("v2/auth/enable", { method: "PUT" }),
 };
 
-export const ACCOUNTS: Record<StoreName, Accounts> = { v3, v2 };
+/** Makes the changes of users and roles read back their effect, if their response is lost. */
+function settling(accounts: Accounts): Accounts {
+  const write = (send: () => Promise<unknown>, isMade: (list: AccountList) => unknown) =>
+    ensure(send, async () => Boolean(isMade(await accounts.list())));
+  return {
+    ...accounts,
+    addUser: (name, password) =>
+      write(
+        () => accounts.addUser(name, password),
+        ({ users }) => named(users, name),
+      ),
+    deleteUser: (name) =>
+      write(
+        () => accounts.deleteUser(name),
+        ({ users }) => !named(users, name),
+      ),
+    setRole: (user, role, isHeld) =>
+      write(
+        () => accounts.setRole(user, role, isHeld),
+        ({ users }) => named(users, user)?.roles.includes(role) === isHeld,
+      ),
+    addRole: (name) =>
+      write(
+        () => accounts.addRole(name),
+        ({ roles }) => named(roles, name),
+      ),
+    deleteRole: (name) =>
+      write(
+        () => accounts.deleteRole(name),
+        ({ roles }) => !named(roles, name),
+      ),
+    // It compares with the role before it writes.
+    setAccess: (...change) => ensure(() => accounts.setAccess(...change)),
+  };
+}
+
+export const ACCOUNTS: Record<StoreName, Accounts> = { v3: settling(v3), v2: settling(v2) };
+
+/** Returns a reader for polling. It reads all of v3's users and roles only if any have changed. */
+export function accountReader(store: StoreName): () => Promise<AccountList> {
+  let known: { revision: string; list: AccountList } | undefined;
+  return async () => {
+    const revision = store === "v3" ? await authRevision() : undefined;
+    if (revision === undefined) return ACCOUNTS[store].list();
+    if (known?.revision !== revision) known = { revision, list: await ACCOUNTS[store].list() };
+    return known.list;
+  };
+}
+
+/** Go's etcd 3.4 does not tell the revision. */
+const authRevision = (): Promise<string | undefined> =>
+  call<{ authRevision?: string }>("auth/status").then(
+    (status) => status.authRevision ?? "0",
+    (error) => (isUnsupported(error) ? undefined : Promise.reject(error)),
+  );
 
 const pathOf = (kind: string, name: string) => `v2/auth/${kind}/${encodeURIComponent(name)}`;
 

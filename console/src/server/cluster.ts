@@ -5,6 +5,7 @@ import { type Bytes, fromBase64, toArray, toBase64 } from "../model/bytes";
 import { Refusal } from "../model/refusal";
 import { call, stream, whyRefused } from "./http";
 import { rightsIn, type StoreName } from "./session";
+import { ensure, settled } from "./settle";
 
 export type Alarm = "NOSPACE" | "CORRUPT";
 
@@ -234,11 +235,14 @@ export async function samples(after: string): Promise<Sample[]> {
   return (await call<{ samples?: Sample[] }>("etch/samples", { after_ms: after })).samples ?? [];
 }
 
-export const compact = (revision: string, signal: AbortSignal): Promise<unknown> =>
-  call("kv/compaction", { revision, physical: true }, signal);
+export const compact = (revision: string, signal: AbortSignal): Promise<void> =>
+  ensure(
+    () => call("kv/compaction", { revision, physical: true }, signal),
+    async () => Number((await cluster()).compacted_revision ?? 0) >= Number(revision),
+  );
 
-export const defragment = (signal: AbortSignal): Promise<unknown> =>
-  call("maintenance/defragment", {}, signal);
+export const defragment = (signal: AbortSignal): Promise<void> =>
+  ensure(() => call("maintenance/defragment", {}, signal));
 
 /** Returns the size that counts towards a member's quota. */
 export const chargedBytes = (member: Member): number =>
@@ -266,19 +270,33 @@ export async function freeSpace(signal: AbortSignal): Promise<void> {
 /** Adds a member that has yet to start, and returns it. */
 export async function addMember(peerUrl: string, isLearner: boolean): Promise<Member> {
   type Added = { member: { ID: string; peerURLs: string[] } };
-  const request = { peerURLs: [peerUrl], isLearner };
-  const { member } = await changeMembers<Added>("cluster/member/add", request);
-  return { id: member.ID, peer_urls: member.peerURLs, is_learner: isLearner };
+  const send = async (): Promise<Member> => {
+    const request = { peerURLs: [peerUrl], isLearner };
+    const { member } = await changeMembers<Added>("cluster/member/add", request);
+    return { id: member.ID, peer_urls: member.peerURLs, is_learner: isLearner };
+  };
+  const known = new Set(knownCluster.peek()?.members.map((it) => it.id));
+  const isAdded = (it: Member) => !known.has(it.id) && it.peer_urls?.includes(peerUrl);
+  return settled(send, async () => (await cluster()).members.find(isAdded));
 }
 
-export const promoteMember = (id: string): Promise<unknown> =>
-  changeMembers("cluster/member/promote", { ID: id });
+export const promoteMember = (id: string): Promise<void> =>
+  ensure(
+    () => changeMembers("cluster/member/promote", { ID: id }),
+    async () => (await cluster()).members.some((it) => it.id === id && !it.is_learner),
+  );
 
-export const removeMember = (id: string): Promise<unknown> =>
-  changeMembers("cluster/member/remove", { ID: id });
+export const removeMember = (id: string): Promise<void> =>
+  ensure(
+    () => changeMembers("cluster/member/remove", { ID: id }),
+    async () => (await cluster()).members.every((it) => it.id !== id),
+  );
 
-export const makeLeader = (id: string): Promise<unknown> =>
-  changeMembers("etch/make-leader", { id });
+export const makeLeader = (id: string): Promise<void> =>
+  ensure(
+    () => changeMembers("etch/make-leader", { id }),
+    async () => (await cluster()).leader === id,
+  );
 
 function changeMembers<T>(method: string, request: object): Promise<T> {
   return call<T>(method, request).catch((error) => {
@@ -292,7 +310,7 @@ export async function disarm(kind: Alarm, member?: string): Promise<void> {
   type Raised = { alarms?: { memberID?: string; alarm: Alarm }[] };
   const { alarms = [] } = await call<Raised>("maintenance/alarm", { action: "GET", alarm: kind });
   for (const alarm of alarms.filter(({ memberID }) => !member || memberID === member)) {
-    await call("maintenance/alarm", { ...alarm, action: "DEACTIVATE" });
+    await ensure(() => call("maintenance/alarm", { ...alarm, action: "DEACTIVATE" }));
   }
 }
 

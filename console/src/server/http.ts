@@ -58,6 +58,9 @@ export const credentials = {
 /** Set when a request finds no member, so that the views also recover from a short outage. */
 export const connection = { wasLost: false };
 
+/** The revision in the latest response. Whatever the page writes next gets a later one. */
+export const lastSeen = { revision: 0 };
+
 export const isStaleLogin = (error: unknown): boolean => whyRefused(error) === "staleLogin";
 
 export async function authenticate(login: Login): Promise<void> {
@@ -80,6 +83,20 @@ export async function renewToken(): Promise<boolean> {
     credentials.v3 = null;
     return false;
   }
+}
+
+/** The gRPC status of a method that the server does not have. */
+const UNIMPLEMENTED = 12;
+
+export const isUnsupported = (error: unknown): boolean =>
+  error instanceof ServerError &&
+  (error.code === UNIMPLEMENTED || error.reason === "unknownMethod");
+
+/** Whether v2 knows this name and password. The page's own login stays as it is. */
+export async function isV2Login(login: Login): Promise<boolean> {
+  const init = { method: "POST", body: "{}", headers: v2Password(login) };
+  const session = await json<{ v2?: { user?: string } }>(await send("v3/etch/session", init));
+  return session.v2?.user === login.name;
 }
 
 export const isRefusedLogin = (error: unknown): boolean => whyRefused(error) === "refusedLogin";
@@ -134,8 +151,7 @@ async function withFreshToken<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
-function v2Password(): Record<string, string> {
-  const { v2 } = credentials;
+function v2Password(v2 = credentials.v2): Record<string, string> {
   return v2 ? { [AUTHORIZATION]: `Basic ${toBase64(fromText(`${v2.name}:${v2.password}`))}` } : {};
 }
 
@@ -163,7 +179,9 @@ async function send(path: string, init: RequestInit): Promise<Response> {
 }
 
 async function json<T>(response: Response): Promise<T> {
-  return JSON.parse((await response.text().catch(offline)) || "{}") as T;
+  const body = JSON.parse((await response.text().catch(offline)) || "{}");
+  lastSeen.revision = Number(body?.header?.revision ?? lastSeen.revision);
+  return body as T;
 }
 
 function errorOf(body: ErrorBody): ServerError {

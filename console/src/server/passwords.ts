@@ -2,11 +2,9 @@
 
 import { Refusal } from "../model/refusal";
 import { ACCOUNTS } from "./accounts";
-import { call, credentials, isRefusedLogin, type Login, whyRefused } from "./http";
+import { call, credentials, isRefusedLogin, isUnsupported, isV2Login, type Login } from "./http";
 import { rightsIn, type StoreName, signIn } from "./session";
-
-/** The gRPC status of a method that the server does not have. */
-const UNIMPLEMENTED = 12;
+import { ensure } from "./settle";
 
 /** Whether the user signed in to a store with a password, rather than a certificate. */
 export const usesPassword = (store: StoreName): boolean =>
@@ -16,7 +14,10 @@ export const usesPassword = (store: StoreName): boolean =>
 export async function setPassword(store: StoreName, login: Login): Promise<void> {
   const { user, isAuthOn } = rightsIn(store);
   const isOwn = usesPassword(store) && login.name === user;
-  await ACCOUNTS[store].setPassword(login.name, login.password);
+  await ensure(
+    () => ACCOUNTS[store].setPassword(login.name, login.password),
+    async () => isAuthOn && (store === "v2" ? isV2Login(login) : isAccepted(login)),
+  );
   if (isOwn) return signIn(login);
   // etcd reports success for a certificate-only user, but ignores the password.
   if (store === "v3" && isAuthOn && !(await isAccepted(login)))
@@ -37,12 +38,12 @@ export async function changeOwnPassword(
   if (!isVerified) throw new Refusal("wrongCurrentPassword");
   if (isRoot) return setPassword(store, { name, password });
   // etcd's own API lets only root change passwords.
-  await call("etch/change-password", { password: current, new_password: password }).catch(
-    (error) => {
-      const isUnsupported = error?.code === UNIMPLEMENTED || whyRefused(error) === "unknownMethod";
-      throw isUnsupported ? new Refusal("passwordNeedsRoot") : error;
-    },
-  );
+  await ensure(
+    () => call("etch/change-password", { password: current, new_password: password }),
+    () => isAccepted({ name, password }),
+  ).catch((error) => {
+    throw isUnsupported(error) ? new Refusal("passwordNeedsRoot") : error;
+  });
   await signIn({ name, password });
 }
 

@@ -152,8 +152,8 @@ export async function planWrites(
       if (moved && !movesDirectory) staying.push(moved.key);
       return;
     }
-    const { lease = "", ttl = 0 } = moved ?? old ?? {};
-    const step: Step = [{ kind: "put", key, value, revision: old?.revision ?? 0, lease, ttl }];
+    const [lease, ttl] = [(moved ?? old)?.lease ?? "", moved?.ttl ?? ("kept" as const)];
+    const step: Step = [{ kind: "put", key, value, base: old, lease, ttl }];
     if (moved && !movesDirectory) step.push(deletionOf(moved));
     plan.steps.push(step);
     if (isFile) plan.count++;
@@ -195,7 +195,8 @@ export async function run(store: Store, steps: Step[], options: RunOptions = {})
     signal?.throwIfAborted();
     const outcomes = await store.write(group, isRevert);
     const isMade = outcomes.every((outcome) => outcome.isMade);
-    if (!isMade && skipsChanged && store.name === "v3" && group.length > 1) {
+    const error = outcomes.find((outcome) => outcome.error)?.error;
+    if (!isMade && !error && skipsChanged && store.name === "v3" && group.length > 1) {
       // A transaction does not tell which of its conditions has failed.
       const half = Math.ceil(group.length / 2);
       return (await write(group.slice(0, half))) && write(group.slice(half));
@@ -204,7 +205,6 @@ export async function run(store: Store, steps: Step[], options: RunOptions = {})
       hasWritten ||= outcome.written.length > 0;
       onOutcome?.(outcome, group[at] ?? []);
     });
-    const error = outcomes.find((outcome) => outcome.error)?.error;
     if (error) throw error;
     return isMade || Boolean(skipsChanged);
   };
@@ -229,8 +229,4 @@ export function refuseProtected(store: Store, steps: Step[]): void {
 }
 
 /** Deletes a key if it is still as it was read. */
-export const deletionOf = ({ key, revision }: Pick<Stored, "key" | "revision">): Change => ({
-  kind: "delete",
-  key,
-  revision,
-});
+export const deletionOf = (base: Stored): Change => ({ kind: "delete", key: base.key, base });

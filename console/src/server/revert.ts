@@ -46,6 +46,15 @@ export async function planRevertChange(
   revision: number,
   signal: AbortSignal,
 ): Promise<Plan> {
+  return planKeys(await keysChangedAt(prefix, revision, signal), revision - 1, 0, signal);
+}
+
+/** Returns the keys under `prefix` that one revision has changed, in order. Go's etcd tells none. */
+export async function keysChangedAt(
+  prefix: Bytes,
+  revision: number,
+  signal: AbortSignal,
+): Promise<Bytes[]> {
   const old = revision - 1;
   const keys = new Set<Bytes>();
   let before: Place | undefined = { revision: String(revision + 1) };
@@ -58,7 +67,7 @@ export async function planRevertChange(
     if (keys.size > KEYS_MAX) throw tooMuch();
     before = page.next;
   }
-  return planKeys([...keys].sort(), old, 0, signal);
+  return [...keys].sort();
 }
 
 async function choose(ms: number): Promise<Chosen> {
@@ -102,7 +111,6 @@ async function planKeys(keys: Bytes[], old: number, now: number, signal: AbortSi
   keys.forEach((key, at) => {
     const [wanted, present] = [earlier[at], later[at]];
     const line = { key, before: present?.value, after: wanted?.value };
-    const revision = present?.revision ?? 0;
     const hasEnded = wanted && ended.has(wanted.lease);
     // A client that has written the same value with a new lease has restored the key itself.
     if (wanted?.value === present?.value && (wanted?.lease === present?.lease || hasEnded)) return;
@@ -111,10 +119,12 @@ async function planKeys(keys: Bytes[], old: number, now: number, signal: AbortSi
       plan.lines.push({ ...line, effect: hasEnded ? "leaseEnded" : "leased" });
     } else if (wanted) {
       plan.lines.push({ ...line, effect: present ? "replaced" : "created" });
-      plan.steps.push([{ kind: "put", key, value: wanted.value, revision, lease: "", ttl: 0 }]);
-    } else {
+      plan.steps.push([
+        { kind: "put", key, value: wanted.value, base: present, lease: "", ttl: 0 },
+      ]);
+    } else if (present) {
       plan.lines.push({ ...line, effect: "deleted" });
-      plan.steps.push([deletionOf({ key, revision })]);
+      plan.steps.push([deletionOf(present)]);
     }
   });
   refuseProtected(v3, plan.steps);

@@ -3,7 +3,7 @@
 import { signal } from "@preact/signals";
 import { type Bytes, fromBase64 } from "../model/bytes";
 import { Refusal } from "../model/refusal";
-import type { Dns } from "../model/services";
+import { type Dns, NO_DNS } from "../model/services";
 import { below, covers, type Span, within } from "../model/spans";
 import {
   authenticate,
@@ -49,9 +49,9 @@ export interface Access {
   closed?: "certificates" | "listener" | "host" | null;
   read_only?: "flag" | "proxy" | "remote" | "etcdctl" | null;
   is_proxied?: boolean;
+  is_v2_exempt?: boolean;
   name?: string;
   color?: string | null;
-  dns?: Dns;
   is_go?: boolean;
   etcdctl_flags?: string[];
 }
@@ -72,6 +72,7 @@ interface SessionJson {
   has_leader?: boolean;
   max_txn_ops?: string;
   max_request_bytes?: string;
+  dns?: Partial<Dns>;
 }
 
 export const KUBERNETES = below("/registry/" as Bytes);
@@ -178,7 +179,7 @@ async function load(): Promise<void> {
     hasLeader: found.has_leader ?? false,
     maxTxnOps: Number(found.max_txn_ops ?? 0),
     maxRequestBytes: Number(found.max_request_bytes ?? 0),
-    dns: access.dns,
+    dns: found.dns && { ...NO_DNS, ...found.dns },
     access,
   };
   const hasRecovered = sessionError.peek() || connection.wasLost;

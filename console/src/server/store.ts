@@ -7,9 +7,19 @@ import type { StoreName } from "./session";
 
 /** A write that happens only if nobody else has changed its keys. */
 export type Change =
-  /** `revision` is that of the key's last change, or 0 if the key must not exist. */
-  | { kind: "put"; key: Bytes; revision: number; value: Bytes; lease: string; ttl: number }
-  | { kind: "delete"; key: Bytes; revision: number }
+  /**
+   * `base` is the key as it was read; without it, the key must not exist. A `ttl` that is "kept" is
+   * what the key has left at the time of the write, because its owner may refresh it.
+   */
+  | {
+      kind: "put";
+      key: Bytes;
+      base?: Stored | null;
+      value: Bytes;
+      lease: string;
+      ttl: number | "kept";
+    }
+  | { kind: "delete"; key: Bytes; base: Stored }
   /** v3 only. No key of the span may have changed after `revision`. */
   | { kind: "deleteSpan"; span: Span; revision: number };
 
@@ -53,4 +63,6 @@ export interface Store {
   groups(steps: Step[]): Step[][];
   /** Returns the outcome of each step. With `isRevert`, v3 records that as the cause. */
   write(group: Step[], isRevert: boolean): Promise<Outcome[]>;
+  /** Returns the changes of a step that were made, after `write` has ended with an uncertain error. */
+  readBack(step: Step): Promise<Written[]>;
 }

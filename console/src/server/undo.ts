@@ -6,40 +6,19 @@ import { KEYS_MAX } from "../model/limits";
 import { Refusal } from "../model/refusal";
 import { foldersAbove, only } from "../model/spans";
 import { notify } from "../ui/toasts";
+import { isLockKey } from "./leases";
 import { deletionOf, type RunOptions, run } from "./plans";
 import { mayWrite } from "./session";
-import {
-  type Change,
-  isDirectory,
-  type Step,
-  type Store,
-  type Stored,
-  type Written,
-} from "./store";
+import { isUncertain } from "./settle";
+import type { Change, Step, Store, Stored, Written } from "./store";
+import { restoredRevision, Undoing } from "./undoing";
+import { missingDirectories } from "./v2";
 import { endedLeases, isCompacted, listSpan, readKeys } from "./v3";
 
 /** The changes of one step, and when they were made, on the clock of `performance.now()`. */
 interface Entry {
   written: Written[];
   madeAt: number;
-}
-
-/** Maps a version of a key to the revision at which an undo restored it. */
-const restored = new Map<string, number>();
-const placeOf = (store: Store, key: Bytes, revision: number) => `${store.name} ${revision} ${key}`;
-
-/** Records that an undo restored `before`, so that the write which created it can be undone next. */
-export function recordRestored(store: Store, before: Stored, revision: number): void {
-  restored.set(placeOf(store, before.key, before.revision), revision);
-  if (restored.size > 2 * KEYS_MAX) {
-    for (const place of [...restored.keys()].slice(0, KEYS_MAX)) restored.delete(place);
-  }
-}
-
-/** Returns the revision that a version of a key has now, after any number of undos. */
-function restoredRevision(store: Store, key: Bytes, revision: number): number {
-  const next = restored.get(placeOf(store, key, revision)) ?? 0;
-  return next > revision ? restoredRevision(store, key, next) : revision;
 }
 
 /**
@@ -58,26 +37,15 @@ export async function commit(
   return isMade;
 }
 
-/** How many keys an undo has restored, and has left because they were changed or their time is up. */
-type UndoCounts = Record<"undone" | "changed" | "ended", number>;
-
-/** Returns the message at the end of an undo. */
-export function undoneText({ undone, changed, ended }: UndoCounts): string {
-  const sentences = [
-    changed + ended === 0 ? t("undoneAll") : t("undoneSome", { count: undone }),
-    changed > 0 && t("undoKeptChanged", { count: changed }),
-    ended > 0 && t("undoKeptEnded", { count: ended }),
-  ];
-  return sentences.filter(Boolean).join(" ");
-}
-
 /** Remembers what one action has written, perhaps in several attempts. */
 export class Journal {
   /** The number of keys that were changed. A key that was moved counts once. */
   count = 0;
   private entries: Entry[] = [];
+  /** The steps whose outcome the member has not told, because it was unavailable. */
+  private uncertain: Step[] = [];
   /** Outlives an undo that fails halfway, so that the next attempt goes on from there. */
-  private undoing?: UndoCounts & { steps: Set<Step>; originals: Map<Bytes, Stored> };
+  private undoing?: Undoing;
 
   constructor(
     private readonly store: Store,
@@ -85,21 +53,35 @@ export class Journal {
   ) {}
 
   get isEmpty(): boolean {
-    return this.entries.length === 0;
+    return this.entries.length + this.uncertain.length === 0;
   }
 
   /** Like `run`, and keeps what is needed to undo it. */
-  run(steps: Step[], options: RunOptions = {}): Promise<boolean> {
+  async run(steps: Step[], options: RunOptions = {}): Promise<boolean> {
     this.undoing = undefined;
+    await this.settle();
     return run(this.store, steps, {
       ...options,
       onOutcome: (outcome, step) => {
-        const { written, isMade } = outcome;
-        if (written.length > 0) this.entries.push({ written, madeAt: performance.now() });
-        if (isMade) this.count += written[0]?.count ?? 0;
+        if (isUncertain(outcome.error)) this.uncertain.push(step);
+        else this.record(outcome.written, outcome.isMade);
         options.onOutcome?.(outcome, step);
       },
     });
+  }
+
+  private record(written: Written[], isMade: boolean): void {
+    if (written.length > 0) this.entries.push({ written, madeAt: performance.now() });
+    if (isMade) this.count += written[0]?.count ?? 0;
+  }
+
+  /** Records those uncertain steps that were made, so that an undo includes them. */
+  private async settle(): Promise<void> {
+    for (const step of [...this.uncertain]) {
+      const written = await this.store.readBack(step);
+      this.record(written, written.length === step.length);
+      this.uncertain.shift();
+    }
   }
 
   /** Shows a message with Undo, or with what to do instead. */
@@ -110,25 +92,12 @@ export class Journal {
 
   /** Takes back all that can be, and says in a message what was left out. */
   async undo(signal: AbortSignal): Promise<void> {
-    const { store } = this;
+    await this.settle();
     this.undoing ??= await this.planUndo(signal);
-    const state = this.undoing;
-    const onOutcome: RunOptions["onOutcome"] = ({ isMade, written, error }, step) => {
-      if (error) return;
-      state.steps.delete(step);
-      state[isMade ? "undone" : "changed"] += countOf(store, step);
-      for (const { change, revision } of written) {
-        const original = change.kind === "put" && state.originals.get(change.key);
-        if (original) recordRestored(store, original, revision);
-      }
-    };
-    const options = { isRevert: true, skipsChanged: true, signal, onOutcome };
-    await run(store, [...state.steps], options).catch((error) => {
-      if (state.undone > 0) notify(t("undonePartly", { count: state.undone }));
-      throw error;
-    });
-    if (state.changed + state.ended === 0) await this.cleanUp?.();
-    notify(undoneText(state));
+    const { undoing } = this;
+    await undoing.run(signal);
+    if (undoing.isComplete) await this.cleanUp?.();
+    notify(undoing.text);
   }
 
   /** The revision before the first write. */
@@ -141,23 +110,35 @@ export class Journal {
     const entries = await this.readEntries(signal);
     const befores = entries.flatMap(({ written }) => written.flatMap(({ before }) => before ?? []));
     const gone = await endedLeases(befores, signal);
-    const originals = new Map(befores.map((it) => [it.key, it]));
-    const plan = { steps: new Set<Step>(), originals, undone: 0, changed: 0, ended: 0 };
+    const plan = new Undoing(store, befores);
     const seen = new Set<Bytes>();
+    const lostDirectories = await this.lostDirectories(entries, signal);
     for (const { written, madeAt } of entries.toReversed()) {
       const age = Math.floor((performance.now() - madeAt) / 1000);
-      const hasEnded = ({ before }: Written) =>
-        before && (gone.has(before.lease) || (before.ttl > 0 && before.ttl <= age));
+      const hasEnded = ({ change, before }: Written) => {
+        const isTtlKept = change.kind === "put" && change.ttl === "kept";
+        return (
+          before && (gone.has(before.lease) || (!isTtlKept && before.ttl > 0 && before.ttl <= age))
+        );
+      };
       const step = written.toReversed().flatMap((it) => inverseOf(store, it, age));
       const keys = step.flatMap((change) => ("key" in change ? change.key : []));
+      const isHomeless = (key: Bytes) =>
+        foldersAbove(key, "/").some((it) => it !== key && lostDirectories.has(it));
+
       // A key is written twice only if somebody has changed it between two attempts.
-      if (keys.some((key) => seen.has(key))) plan.changed += countOf(store, step);
-      else if (written.some(hasEnded)) plan.ended += countOf(store, step);
-      else plan.steps.add(step);
+      if (keys.some((key) => seen.has(key))) plan.skip(step, "changed");
+      else if (written.some(hasEnded)) plan.skip(step, "ended");
+      else if (written.some(hasEndedLock)) plan.skip(step, "lock");
+      else if (keys.some(isHomeless)) plan.skip(step, "directory");
+      else {
+        plan.add(step);
+        for (const key of keys) lostDirectories.delete(key);
+      }
       for (const key of keys) seen.add(key);
     }
     for (const directory of await this.impliedDirectories(seen, signal))
-      plan.steps.add([deletionOf(directory)]);
+      plan.add([deletionOf(directory)]);
     return plan;
   }
 
@@ -187,6 +168,14 @@ export class Journal {
     return parts.flat();
   }
 
+  /** Returns the v2 directories above deleted keys that no longer exist. */
+  private async lostDirectories(entries: Entry[], signal: AbortSignal): Promise<Set<Bytes>> {
+    if (this.store.name !== "v2") return new Set();
+    const changes = entries.flatMap(({ written }) => written.map((it) => it.change));
+    const deleted = changes.flatMap((it) => (it.kind === "delete" ? it.key : []));
+    return new Set(await missingDirectories(deleted, signal));
+  }
+
   /** Returns the v2 directories that came into being with a key, innermost first. */
   private async impliedDirectories(handled: Set<Bytes>, signal: AbortSignal): Promise<Stored[]> {
     if (this.store.name !== "v2") return [];
@@ -207,11 +196,19 @@ export class Journal {
 function inverseOf(store: Store, { change, revision, before }: Written, age: number): Change[] {
   if (change.kind === "deleteSpan") return [];
   const { key } = change;
-  const now = change.kind === "delete" ? 0 : restoredRevision(store, key, revision);
-  if (!before) return change.kind === "put" ? [deletionOf({ key, revision: now })] : [];
-  const { value, lease, ttl } = before;
-  return [{ kind: "put", key, revision: now, value, lease, ttl: ttl && ttl - age }];
+  const keepsTtl = change.kind === "put" && change.ttl === "kept";
+  // With a TTL, the base follows refreshes. After a change of the TTL itself, any write is a conflict.
+  const base = change.kind === "put" && {
+    ...change,
+    revision: restoredRevision(store, key, revision),
+    ttl: keepsTtl ? (before?.ttl ?? 0) : 0,
+  };
+  if (!before) return base ? [deletionOf(base)] : [];
+  const { value, lease } = before;
+  const ttl = keepsTtl ? "kept" : before.ttl && before.ttl - age;
+  return [{ kind: "put", key, base: base || null, value, lease, ttl }];
 }
 
-const countOf = (store: Store, [first]: Step): number =>
-  first && "key" in first && !isDirectory(store, first.key) ? 1 : 0;
+/** Whether a change has deleted the key of a lock. Written again, it would be last in the queue. */
+const hasEndedLock = ({ change, before }: Written): boolean =>
+  change.kind === "delete" && before !== undefined && isLockKey(before.key, before.lease);

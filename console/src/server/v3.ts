@@ -3,9 +3,10 @@
 import { type Bytes, fromBase64, NO_BYTES, toBase64 } from "../model/bytes";
 import { limiter } from "../model/limits";
 import { only, type Span } from "../model/spans";
-import type { Item } from "./browse";
-import { call, credentials, request, whyRefused } from "./http";
+import { history, type Item } from "./browse";
+import { call, credentials, lastSeen, request, whyRefused } from "./http";
 import { session } from "./session";
+import { settled } from "./settle";
 import type { Change, Step, Store, Stored, Written } from "./store";
 
 interface PairJson {
@@ -22,6 +23,12 @@ const OPERATIONS_MAX = 128;
 /** In base64, this stays below nginx's default limit of 1 MiB for a request. */
 const BATCH_BYTES_MAX = 640 << 10;
 const LISTED_KEYS = 5000;
+/** A lost transaction is looked for among this many of a key's latest changes. */
+const CANDIDATES_MAX = 20;
+const CHANGED = new Error("somebody has changed the keys");
+
+/** A revision from before each change was sent. An older write of the same value is not that change. */
+const sentAfter = new WeakMap<Change, number>();
 
 interface TxnJson {
   header: { revision: string };
@@ -49,22 +56,97 @@ export const v3: Store = {
 
   async write(group, isRevert) {
     const changes = group.flat();
-    const txn = { compare: changes.map(conditionOf), success: changes.map(operationOf) };
-    const answer = await (isRevert ? sendRevert(txn) : call<TxnJson>("kv/txn", txn));
-    if (!answer.succeeded) return group.map(() => ({ isMade: false, written: [] }));
-    let at = 0;
-    const writtenOf = (change: Change): Written => {
-      const { response_put: put, response_delete_range: deleted } = answer.responses?.[at++] ?? {};
-      return {
-        change,
-        revision: Number(answer.header.revision),
-        before: itemOf(put?.prev_kv ? [put.prev_kv] : deleted?.prev_kvs) ?? undefined,
-        count: change.kind === "put" ? 1 : Number(deleted?.deleted ?? 0),
-      };
-    };
-    return group.map((step) => ({ isMade: true, written: step.map(writtenOf) }));
+    for (const change of changes) sentAfter.set(change, lastSeen.revision);
+    const send = () => transact(changes, isRevert);
+    try {
+      const written = await settled(send, () => findWritten(changes));
+      return group.map((step) => ({ isMade: true, written: written.splice(0, step.length) }));
+    } catch (error) {
+      const unlessChanged = error === CHANGED ? undefined : error;
+      return group.map(() => ({ isMade: false, written: [], error: unlessChanged }));
+    }
   },
+
+  readBack: async (step) => (await findWritten(step)) ?? [],
 };
+
+/** Makes changes in one transaction. Throws `CHANGED` if one of their conditions fails. */
+async function transact(changes: Change[], isRevert: boolean): Promise<Written[]> {
+  const txn = { compare: changes.map(conditionOf), success: changes.map(operationOf) };
+  const answer = await (isRevert ? sendRevert(txn) : call<TxnJson>("kv/txn", txn));
+  if (!answer.succeeded) throw CHANGED;
+
+  return changes.map((change, at): Written => {
+    const { response_put: put, response_delete_range: deleted } = answer.responses?.[at] ?? {};
+    return {
+      change,
+      revision: Number(answer.header.revision),
+      before: itemOf(put?.prev_kv ? [put.prev_kv] : deleted?.prev_kvs) ?? undefined,
+      count: change.kind === "put" ? 1 : Number(deleted?.deleted ?? 0),
+    };
+  });
+}
+
+/** Looks in the history for the transaction that has made these changes. */
+async function findWritten(changes: Change[]): Promise<Written[] | undefined> {
+  const witness = await witnessOf(changes);
+  if (!witness) return undefined;
+
+  const page = await history("v3", witness.key, 0);
+  const candidates = page.changes.filter((it) => it.revision > witness.after && !it.isCompacted);
+  for (const { revision } of candidates.slice(0, CANDIDATES_MAX)) {
+    const written = await writtenAt(changes, revision);
+    if (written) return written;
+  }
+  return undefined;
+}
+
+/** Returns a key that the changes write or delete, and a revision from before they were sent. */
+async function witnessOf(changes: Change[]) {
+  for (const change of changes) {
+    const after = sentAfter.get(change) ?? 0;
+    if (change.kind !== "deleteSpan") return { key: change.key, after };
+    const [first] = await rangeAt(change.span, change.revision).then((it) => it.kvs ?? []);
+    if (first) return { key: fromBase64(first.key), after };
+  }
+  return undefined;
+}
+
+/** Returns what the changes have replaced, if the transaction of `revision` has made all of them. */
+async function writtenAt(changes: Change[], revision: number): Promise<Written[] | undefined> {
+  const keys = changes.flatMap((change) => ("key" in change ? change.key : []));
+  const read = (at: number) => readKeys(keys, at, new AbortController().signal);
+  const [befores, afters] = [await read(revision - 1), await read(revision)];
+
+  const written: Written[] = [];
+  for (const change of changes) {
+    if (change.kind === "deleteSpan") {
+      if ((await rangeAt(change.span, revision)).kvs) return undefined;
+      const count = Number((await rangeAt(change.span, revision - 1)).count ?? 0);
+      written.push({ change, revision, count });
+      continue;
+    }
+
+    const [before, after] = [befores.shift() ?? undefined, afters.shift()];
+    const isMade =
+      change.kind === "put" ? after?.revision === revision && after.value === change.value : !after;
+    if (!isMade || (before?.revision ?? 0) !== revisionOf(change)) return undefined;
+    written.push({ change, revision, before, count: 1 });
+  }
+  return written;
+}
+
+/** Returns the first key that a span had at a revision, and the number of all. */
+const rangeAt = (span: Span, revision: number) =>
+  call<{ kvs?: PairJson[]; count?: string }>("kv/range", {
+    ...rangeOf(span),
+    revision,
+    keys_only: true,
+    limit: 1,
+  });
+
+const revisionOf = ({ base }: Exclude<Change, { kind: "deleteSpan" }>): number =>
+  base?.revision ?? 0;
 
 /** Reads some keys as they were at a revision, or with 0 as they are. */
 export async function readKeys(
@@ -141,7 +223,12 @@ function itemOf([pair]: PairJson[] = []): Item | null {
 function conditionOf(change: Change) {
   return change.kind === "deleteSpan"
     ? { ...rangeOf(change.span), target: "MOD", result: "LESS", mod_revision: change.revision + 1 }
-    : { key: toBase64(change.key), target: "MOD", result: "EQUAL", mod_revision: change.revision };
+    : {
+        key: toBase64(change.key),
+        target: "MOD",
+        result: "EQUAL",
+        mod_revision: revisionOf(change),
+      };
 }
 
 function operationOf(change: Change) {

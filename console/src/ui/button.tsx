@@ -17,13 +17,20 @@ export interface ButtonLook {
 
 type ButtonProps = ButtonLook & JSX.IntrinsicElements["button"];
 
-export function Button({ label, icon, kind, hidesLabel, ...rest }: ButtonProps) {
+/**
+ * A button with a text ignores the second click of a double click. That click would confirm whatever
+ * the first has brought under the pointer, such as a conflict or the next Undo.
+ */
+export function Button({ label, icon, kind, hidesLabel, onClick, ...rest }: ButtonProps) {
   return (
     <button
       type="button"
       class={[kind, hidesLabel && "square"].filter(Boolean).join(" ") || undefined}
       aria-label={hidesLabel ? label : undefined}
       title={hidesLabel ? label : undefined}
+      onClick={(event) =>
+        event.detail > 1 && !hidesLabel ? event.preventDefault() : onClick?.(event)
+      }
       {...rest}
     >
       {icon && <Icon of={icon} />}

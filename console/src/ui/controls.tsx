@@ -4,7 +4,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useId, useLayoutEffect, useState } from "preact/hooks";
 import { durationText } from "../messages";
 import { parse, showKey } from "../model/bytes";
-import { go, linkWith, parameter } from "./route";
+import { go, linkWith, parameter, replace } from "./route";
 
 type InputProps = JSX.IntrinsicElements["input"];
 
@@ -25,16 +25,26 @@ export function Field({ label, hint, ...input }: { label: string; hint?: string 
   );
 }
 
-/** A field whose bytes go into the page's link when the user leaves it or presses Enter. */
-export function ParameterField({ label, name }: { label: string; name: string }) {
+/**
+ * A field whose bytes go into the page's link when the user leaves it or presses Enter, or with
+ * `isLive` while typing.
+ */
+export function ParameterField(props: { label: string; name: string; isLive?: boolean }) {
+  const { label, name, isLive } = props;
   const stored = showKey(parameter(name));
   const [typed, setTyped] = useState(stored);
-  useLayoutEffect(() => setTyped(stored), [stored]);
+  useLayoutEffect(() => {
+    if (!isLive || showKey(parse(typed)) !== stored) setTyped(stored);
+  }, [stored]);
+  const onInput = (text: string) => {
+    setTyped(text);
+    if (isLive) replace(linkWith({ [name]: parse(text) }));
+  };
   return (
     <Field
       label={label}
       value={typed}
-      onInput={(event) => setTyped(event.currentTarget.value)}
+      onInput={(event) => onInput(event.currentTarget.value)}
       onChange={(event) => go(linkWith({ [name]: parse(event.currentTarget.value) }))}
     />
   );

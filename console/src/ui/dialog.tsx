@@ -67,8 +67,12 @@ export interface FormProps extends DialogLook {
   busy?: MessageName;
   isDangerous?: boolean;
   onSubmit: (field: (name: string) => string, signal: AbortSignal) => Promise<unknown>;
+  /** Shows what the form would do with the values that it has now. */
+  preview?: (field: (name: string) => string) => ComponentChildren;
   children?: ComponentChildren;
 }
+
+const fieldsOf = (data: FormData) => (name: string) => String(data.get(name) ?? "");
 
 /** A dialog that closes when its action has succeeded, and otherwise keeps what was typed. */
 export function FormDialog(props: FormProps & { onClose: () => void }) {
@@ -77,16 +81,23 @@ export function FormDialog(props: FormProps & { onClose: () => void }) {
     event.preventDefault();
     const data = new FormData(event.target as HTMLFormElement);
     action.run(async (signal) => {
-      await props.onSubmit((name) => String(data.get(name) ?? ""), signal);
+      await props.onSubmit(fieldsOf(data), signal);
       props.onClose();
       reloadViews();
     });
   };
+
+  const form = useRef<HTMLFormElement>(null);
+  const [typed, setTyped] = useState<FormData>();
+  const read = () => props.preview && form.current && setTyped(new FormData(form.current));
+  useLayoutEffect(() => void read(), []);
+
   const { title, subject, isWide, onClose } = props;
   return (
     <Dialog {...{ title, subject, isWide, onClose }}>
-      <form class="stack" onSubmit={submit}>
+      <form ref={form} class="stack" onSubmit={submit} onInput={read}>
         {props.children}
+        {typed && props.preview?.(fieldsOf(typed))}
         <Problem error={action.error} />
         <div class="row end">
           {action.isRunning && <Busy text={t(props.busy ?? "working")} />}

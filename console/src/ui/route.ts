@@ -87,3 +87,9 @@ export function go(link: string): void {
   location.hash = link;
   hash.value = location.hash;
 }
+
+/** Like `go`, without a step in the browser's history. */
+export function replace(link: string): void {
+  history.replaceState(null, "", link);
+  hash.value = location.hash;
+}

@@ -48,11 +48,7 @@ export function Toasts() {
     if (undoable === 0) setExpanded(false);
   }, [undoable]);
   return (
-    <section
-      class={isExpanded ? "toasts expanded" : "toasts"}
-      aria-label={t("messages")}
-      aria-live="polite"
-    >
+    <section class="toasts" aria-label={t("messages")} aria-live="polite">
       {toasts.value.map((toast) => (
         <Message key={toast.id} {...toast} isCollapsed={!isExpanded && earlier.includes(toast)} />
       ))}

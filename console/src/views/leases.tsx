@@ -5,15 +5,16 @@ import { durationText, t } from "../messages";
 import { type Bytes, NO_BYTES, showShort } from "../model/bytes";
 import { only } from "../model/spans";
 import { etcdctl } from "../server/etcdctl";
-import { lease, leaseHex, leases } from "../server/leases";
-import { revokeWithUndo } from "../server/revoke";
+import { lease, leaseHex, leases, parseLeaseId } from "../server/leases";
+import { hasLock, revokeWithUndo } from "../server/revoke";
 import { mayWrite, rightsIn } from "../server/session";
-import { Countdown, Facts, Table } from "../ui/controls";
+import { Button } from "../ui/button";
+import { Countdown, Facts, Field, Table } from "../ui/controls";
 import { FormButton } from "../ui/dialog";
-import { useLoad } from "../ui/hooks";
+import { useAction, useLoad } from "../ui/hooks";
 import { Command, Empty, Meter } from "../ui/layout";
-import { linkTo, parameter } from "../ui/route";
-import { Await } from "../ui/status";
+import { go, linkTo, parameter } from "../ui/route";
+import { Await, Problem } from "../ui/status";
 import { VirtualList } from "../ui/virtual-list";
 import { UnreadV2 } from "./unread-v2";
 
@@ -32,25 +33,48 @@ export function LeaseLink({ id }: { id: string }) {
   );
 }
 
-const keyLink = (key: Bytes) => (
+export const keyLink = (key: Bytes) => (
   <a key={key} class="name" href={linkTo("keys", { key })}>
     {showShort(key)}
   </a>
 );
 
+function FindLease() {
+  const action = useAction();
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    const typed = String(new FormData(event.target as HTMLFormElement).get("id"));
+    action.run(async () => go(linkTo("leases", { id: parseLeaseId(typed) })));
+  };
+  return (
+    <>
+      <form class="row bottom" onSubmit={submit}>
+        <Field label={t("leaseIdField")} name="id" required />
+        <Button type="submit" label={t("findLease")} />
+      </form>
+      <Problem error={action.error} />
+    </>
+  );
+}
+
 function LeasePage({ after }: { after: string }) {
   const loaded = useLoad(() => leases(after), [after], REFRESH_MS);
   return (
     <div class="page leases">
+      <FindLease />
       <Await loaded={loaded} busy="loadingLeases" needsLeader>
         {({ leases, next }) => (
           <>
-            {leases.length === 0 && <UnreadV2 prefix={NO_BYTES} reason="v2UnreadLeases" />}
-            {leases.length === 0 ? (
-              <Empty icon={Timer} title={t("noLeases")}>
-                <p>{t("leasesAre")}</p>
-                <Command text={`${etcdctl()} lease grant 60`} />
-              </Empty>
+            {leases.length === 0 && (after || next) ? (
+              <p role="status">{t("noLeasesOnPage")}</p>
+            ) : leases.length === 0 ? (
+              <>
+                <UnreadV2 prefix={NO_BYTES} reason="v2UnreadLeases" />
+                <Empty icon={Timer} title={t("noLeases")}>
+                  <p>{t("leasesAre")}</p>
+                  <Command text={`${etcdctl()} lease grant 60`} />
+                </Empty>
+              </>
             ) : (
               <Table
                 label={t("leases")}
@@ -120,9 +144,10 @@ function OneLease({ id }: { id: string }) {
                     subject={leaseHex(id)}
                     icon={Trash2}
                     isDangerous
-                    onSubmit={() => revokeWithUndo(id)}
+                    onSubmit={() => revokeWithUndo(found)}
                   >
                     <p>{t("revokeWarning", { count: found.keyCount })}</p>
+                    {hasLock(found) && <p>{t("cannotBeUndone")}</p>}
                   </FormButton>
                 )}
               </div>

@@ -5,6 +5,8 @@ import { expect } from "@playwright/test";
 import { undo } from "../harness/bulk";
 import { base64, freePorts, ownAddress, passwordOf } from "../harness/cluster";
 import { STORES, test } from "../harness/fixtures";
+import { servePageFiles } from "../harness/page-files";
+import { Ui } from "../harness/ui";
 
 for (const [store, user] of [
   ["v3", "root"],
@@ -71,6 +73,7 @@ test("v3: a certificate-only user authenticates with a certificate, and never wi
   ui,
   startCluster,
   playwright,
+  browser,
 }, info) => {
   const certPath = info.outputPath("tls.crt");
   const keyPath = info.outputPath("tls.key");
@@ -94,14 +97,25 @@ test("v3: a certificate-only user authenticates with a certificate, and never wi
   await ui.audit();
   await ui.confirm("addUser");
   await cluster.call("auth/user/grant", { user: "robot", role: "root" });
-  const robot = await playwright.request.newContext({
+  const withCertificate = {
     ignoreHTTPSErrors: true,
     clientCertificates: [{ origin, certPath, keyPath }],
-  });
+  };
+  const robot = await playwright.request.newContext(withCertificate);
   const data = { key: base64("/app/k"), value: base64("v") };
   await expect(await robot.post(`${origin}/console/api/v3/kv/put`, { data })).toBeOK();
   await robot.dispose();
   expect(await cluster.content("/app/")).toEqual({ k: "v" });
+
+  const context = await browser.newContext(withCertificate);
+  await servePageFiles(context);
+  const signedIn = new Ui(await context.newPage(), ui.language);
+  await signedIn.open({ url: origin }, "keys?key=/app/k", "");
+  await expect(signedIn.page.locator(".account > button")).toHaveText("robot");
+  await signedIn.type("!");
+  await signedIn.save();
+  await context.close();
+  expect(await cluster.content("/app/")).toEqual({ k: "v!" });
 
   await ui.choose("changePassword", "moreActions", ui.account("robot"));
   await ui.field("password").fill("p");

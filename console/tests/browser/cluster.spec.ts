@@ -4,9 +4,11 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { expect } from "@playwright/test";
 import type { MessageName } from "../../src/messages";
+import { loseResponse, onNextWrite } from "../harness/actions";
 import { ETCDUTL, freePorts, Member, ownAddress } from "../harness/cluster";
+import { etcdctl } from "../harness/faults";
 import { test } from "../harness/fixtures";
-import { leaderName, listMembers } from "../harness/members";
+import { leaderName, listMembers, startLearner } from "../harness/members";
 
 test("members are listed, a snapshot is downloaded, and the history is compacted", async ({
   ui,
@@ -110,27 +112,9 @@ test("a member is added, started, promoted, made leader and removed", async ({
 test("two voters are warned of, with a button that promotes the learner", async ({
   ui,
   startCluster,
-}, info) => {
+}) => {
   const cluster = await startCluster(2, ["--strict-reconfig-check=false"]);
-  const host = ownAddress();
-  const [clientUrl = "", peerUrl = ""] = (await freePorts(host, 2)).map(
-    (port) => `http://${host}:${port}`,
-  );
-  await cluster.call("cluster/member/add", { peerURLs: [peerUrl], isLearner: true });
-  const all = (await listMembers(cluster)).map((it) => `${it.name ?? "third"}=${it.peerURLs}`);
-  const third = new Member("third", clientUrl, [
-    "--name=third",
-    `--data-dir=${info.outputPath("data")}`,
-    `--listen-client-urls=${clientUrl}`,
-    `--advertise-client-urls=${clientUrl}`,
-    `--listen-peer-urls=${peerUrl}`,
-    `--initial-advertise-peer-urls=${peerUrl}`,
-    `--initial-cluster=${all}`,
-    "--initial-cluster-state=existing",
-    "--election-timeout=5000",
-  ]);
-  cluster.members.push(third);
-  await third.start();
+  await startLearner(cluster, "third");
   await ui.open(cluster, "overview", "");
   await ui.sees("promoteAdvice", { name: "third" });
   await ui.click("promote");
@@ -187,7 +171,7 @@ test("a member dies while a key is edited", async ({ ui, startCluster }) => {
   await ui.type(" typed");
   await first.kill();
   await ui.click("save");
-  await ui.sees("offline");
+  await expect(ui.details).toContainText(ui.t("offline"));
   await expect(ui.page.getByRole("link", { name: "etcd-2" })).toHaveAttribute(
     "href",
     `${second?.url}/console/#/keys?key=/k`,
@@ -217,11 +201,50 @@ test("a save whose answer is lost is repeated without a conflict", async ({
 }) => {
   await ui.open(cluster, `keys?key=${home}k`);
   await ui.type("once");
-  await ui.page.route("**/kv/txn", (route) => route.fetch().then(() => route.abort()), {
-    times: 1,
-  });
+  await ui.page.route("**/etch/history", (route) => route.abort());
+  await onNextWrite(ui, loseResponse);
   await ui.click("save");
-  await ui.sees("offline");
+  await expect(ui.details).toContainText(ui.t("offline"));
   await ui.save();
   expect(await cluster.pair(`${home}k`)).toMatchObject({ version: "1" });
+});
+
+test("a new member needs a name of its own, which the page keeps", async ({ ui, startCluster }) => {
+  await ui.open(await startCluster(1), "cluster", "");
+  await ui.click("addMember");
+  await ui.field("name", ui.dialog).fill("etcd-1");
+  await ui.enter("peerUrl", "http://127.0.0.1:1");
+  await ui.sees("nameTaken", { name: "etcd-1" });
+  await ui.enter("name", "fresh");
+  await ui.confirm("close");
+
+  await ui.page.reload();
+  await ui.click("showStartCommand");
+  await expect(ui.dialog.getByRole("code")).toContainText("--name=fresh");
+});
+
+test("a full quota is not taken for a weak quorum", async ({ ui, startCluster }) => {
+  const cluster = await startCluster(3);
+  await cluster.call("maintenance/alarm", { action: "ACTIVATE", alarm: "NOSPACE", memberID: "1" });
+  await ui.open(cluster, "overview", "");
+  await expect(ui.page.getByRole("group", { name: ui.t("quorum") })).toContainText(
+    ui.t("quorumHolds", { needed: 2 }),
+  );
+});
+
+test("limits and the used space are shown by prefix", async ({ ui, startCluster }) => {
+  const cluster = await startCluster(1);
+  await etcdctl(cluster.members, "limit", "set", "/ml/", "--size=1MiB");
+  await cluster.put({ "/pay/a": "x".repeat(200_000) });
+  for (const digit of "123") await cluster.put({ "/ml/model": digit.repeat(102_400) });
+  await ui.open(cluster, "cluster", "");
+  await expect(ui.account("/ml/")).toContainText(
+    ui.t("usedOfLimit", { used: "100 KiB", limit: "1 MiB" }),
+  );
+
+  await ui.click("usedSpace");
+  await expect(ui.dialog.getByRole("rowheader")).toHaveText(["/ml/", "/pay/"]);
+  await ui.audit();
+  await ui.field("byWriter").check();
+  await expect(ui.dialog.getByRole("rowheader")).toHaveText([/^127\./]);
 });

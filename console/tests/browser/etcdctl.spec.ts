@@ -3,8 +3,8 @@
 import { createHash } from "node:crypto";
 import { expect } from "@playwright/test";
 import { GO_ETCD, readValue, test } from "../harness/access";
-import { choose, pickFile, undo } from "../harness/bulk";
-import { base64, type Cluster, ETCD, ownAddress, passwordOf } from "../harness/cluster";
+import { choose, importFrom, pickFile, undo } from "../harness/bulk";
+import { base64, type Cluster, ETCD, freePorts, ownAddress, passwordOf } from "../harness/cluster";
 import { flagOf, restart } from "../harness/faults";
 import { below } from "../harness/fixtures";
 
@@ -110,6 +110,19 @@ test("a name and a colour mark the cluster", async ({ ui, access, startCluster }
   );
 });
 
+test("services of all of the member's zones are shown", async ({ ui, access, startCluster }) => {
+  const host = ownAddress();
+  const dns = [`--listen-dns=${host}:${await freePorts(host, 1)}`, "--dns-zones=a.lan,b.lan"];
+  const cluster = await startCluster(1, dns, host);
+  const record = JSON.stringify({ host: "10.0.0.1", port: 80 });
+  await cluster.put({ "/skydns/lan/a/web/1": record, "/skydns/lan/b/db/1": record });
+  await ui.open(await access.etcdctl(endpoints(cluster)), "services", "");
+  await expect(ui.page.getByRole("listitem").getByRole("link")).toHaveText([
+    "db.b.lan",
+    "web.a.lan",
+  ]);
+});
+
 const SERVERS = [
   ["etch", ETCD],
   ...Object.entries(GO_ETCD).map(([version, binary]) => [`Go ${version}`, binary]),
@@ -148,6 +161,7 @@ for (const [name, binary] of SERVERS) {
       await expect(ui.names).toHaveCount(0);
       await choose(ui, "import");
       await pickFile(ui, "keys.json", file);
+      await importFrom(ui, "/app/");
       await ui.confirm("import");
       expect(await cluster.content("/copy/")).toEqual(pairs);
       await choose(ui, "delete");

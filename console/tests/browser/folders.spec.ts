@@ -1,9 +1,10 @@
 /** Many keys at once: delete, move, duplicate, import, export. */
 
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { expect, type Route } from "@playwright/test";
 import { EXPORT_FORMATS } from "../../src/model/files";
-import { choose, pickFile, tick, undo, untick } from "../harness/bulk";
+import { choose, importFrom, pickFile, tick, undo, untick } from "../harness/bulk";
+import { etcdctl } from "../harness/faults";
 import { below, STORES, test } from "../harness/fixtures";
 import { Ui } from "../harness/ui";
 
@@ -91,6 +92,7 @@ for (const store of STORES) {
       await expect(ui.names).toHaveCount(0);
       await choose(ui, "import");
       await pickFile(ui, `keys.${format}`, buffer);
+      await importFrom(ui, `${home}from`);
       await ui.confirm("import");
       expect(await cluster.content(`${home}${format}/`, store)).toEqual(pairs);
     }
@@ -388,7 +390,33 @@ test("v3: an import keeps the only subfolder of an export", async ({ ui, cluster
     await ui.go(`keys?folder=${home}${folder}`);
     await choose(ui, "import");
     await pickFile(ui, name, readFileSync(await file.path()));
+    await importFrom(ui, `${home}env/生产/`);
     await ui.confirm("import");
     expect(await cluster.content(home + folder)).toEqual(pairs);
   }
+});
+
+test("etcdctl apply reads a YAML export whose values have special characters", async ({
+  ui,
+  startCluster,
+}, info) => {
+  const cluster = await startCluster(1);
+  const pairs = { bom: "\ufeffa", lines: "\ufeffa\nb\u0085\u2028\n", rest: "\x7f\\\uffff" };
+  await cluster.put({ "/a/bom": pairs.bom, "/a/lines": pairs.lines, "/a/rest": pairs.rest });
+  await ui.open(cluster, "keys?folder=/a/", "");
+  await choose(ui, "export");
+  await ui.field("format", ui.dialog).selectOption("yaml");
+  const path = info.outputPath("a.yaml");
+  writeFileSync(path, await ui.download("download", ui.dialog));
+
+  const applied = await etcdctl(
+    cluster.members,
+    "apply",
+    "/b/",
+    path,
+    "--strip-prefix=/a/",
+    "--yes",
+  );
+  expect(applied).toMatchObject({ code: 0 });
+  expect(await cluster.content("/b/")).toEqual(pairs);
 });

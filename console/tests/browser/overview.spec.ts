@@ -172,6 +172,8 @@ test("an outage is explained, and what is known stays when the member is gone", 
   await leader.kill();
   await ui.page.reload();
   await ui.sees("noQuorumTitle", { amount: 1, voters: 3, needed: 2 });
+  await expect(stat(ui, "quorum")).toContainText(ui.t("upOfVoters", { up: 1, voters: 3 }));
+  await expect(health(ui)).toContainText("1/3");
   await ui.sees("failureRefused", { address: addressOf(leader) });
   await expect(health(ui)).toContainText(ui.t("noQuorumShort"));
   await expect(stat(ui, "leaderTitle")).toContainText(ui.t("nobody"));

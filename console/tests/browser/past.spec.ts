@@ -33,7 +33,7 @@ for (const store of STORES) {
     const history = ui.page.getByRole("navigation", { name: ui.t("history") });
     await expect(history.locator("[aria-current=true]")).toHaveText(/^\d\d:\d\d:\d\d.*root$/);
     await expect(ui.editor("before")).toHaveText("second");
-    await ui.click("restore");
+    await ui.restoreButton.click();
     await ui.sees("valueRestored", { key: `${home}db` });
     expect(await cluster.content(home, store)).toEqual({ db: "second", other: "" });
   });

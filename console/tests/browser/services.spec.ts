@@ -35,10 +35,19 @@ test("a user sees the instances that it may read come and go", async ({ ui, clus
   const rows = ui.page.locator("tbody tr");
   const cells = (row: number) => rows.nth(row).locator("th, td");
   await expect(cells(0)).toHaveText(["z", ui.t("brokenRecord", { reason: ui.t("notAnObject") })]);
-  const none = ui.t("withoutLease");
-  await expect(cells(1)).toHaveText(["a", "[fd00::1]:80", "10", "5", none, "", markup]);
+  const [none, passing] = [ui.t("withoutLease"), ui.t("passingState")];
+  await expect(cells(1)).toHaveText(["a", passing, "[fd00::1]:80", "10", "5", none, "", markup]);
   const hex = BigInt(lease).toString(16);
-  await expect(cells(2)).toHaveText(["b", "10.0.0.2:80", "20", "100", hex, /^[89]:\d\d$/, ""]);
+  await expect(cells(2)).toHaveText([
+    "b",
+    passing,
+    "10.0.0.2:80",
+    "20",
+    "100",
+    hex,
+    /^[89]:\d\d$/,
+    "",
+  ]);
   await ui.audit();
   await cluster.call("lease/revoke", { ID: lease });
   await expect(rows).toHaveCount(2);
@@ -166,4 +175,39 @@ test("the instances of go-zero, Kratos and gRPC are shown", async ({ ui, startCl
   }
   await ui.enter("registryPrefix", "/other");
   await expect(addresses).toHaveText(["10.0.0.5:5"]);
+});
+
+test("a service has the instances that DNS gives for it, and the filter follows the typing", async ({
+  ui,
+  startCluster,
+}) => {
+  const cluster = await startCluster(1);
+  const long = "payments-gateway-for-the-european-region-";
+  const names = ["web/a", "web/eu/b", `${long}blue/a`, `${long}green/${"i".repeat(60)}`];
+  await cluster.put(below(ZONE, Object.fromEntries(names.map((it) => [it, record("10.0.0.1")]))));
+  await ui.open(cluster, "services", "");
+  await ui.sees("serviceTotals", { services: 4, instances: 4 });
+
+  // The part in which two long names differ is not cut off.
+  const isEndShown = (link: Element) => {
+    const range = document.createRange();
+    range.setStart(link.firstChild as Node, 0);
+    range.setEnd(link.firstChild as Node, link.textContent.indexOf("."));
+    const [part, box] = [range.getBoundingClientRect(), link.getBoundingClientRect()];
+    return part.right <= box.right && part.bottom <= box.bottom + 1;
+  };
+  expect(await ui.page.getByRole("link", { name: `${long}green` }).evaluate(isEndShown)).toBe(true);
+
+  await ui.field("serviceFilter").pressSequentially("WEB");
+  const instances = (count: number) => ui.t("instanceCount", { count });
+  await expect(ui.page.getByRole("listitem")).toHaveText([
+    `eu.web.service.internal${instances(1)}`,
+    `web.service.internal${instances(2)}`,
+  ]);
+  await ui.page.getByRole("link", { name: "web.service.internal", exact: true }).click();
+  await expect(ui.page.getByRole("rowheader")).toHaveText(["a", "eu/b"]);
+
+  await ui.page.setViewportSize({ width: 390, height: 760 });
+  await ui.go(`services?service=${ZONE}${long}green`);
+  await expect(ui.page.getByText(ui.t("passingState"))).toBeInViewport({ ratio: 1 });
 });

@@ -88,7 +88,7 @@ test("Restore brings back no key without the expiry that it had", async ({ ui, c
   await cluster.call("lease/revoke", { ID: lease });
   await ui.open(cluster, `keys?key=${key}`);
   await ui.link("history").click();
-  await ui.click("restore");
+  await ui.restoreButton.click();
   await ui.sees("restoreExpired");
   expect(await cluster.content(home)).toEqual({});
 
@@ -96,7 +96,7 @@ test("Restore brings back no key without the expiry that it had", async ({ ui, c
   await cluster.v2("DELETE", `keys${key}`);
   await ui.go(`keys?store=v2&key=${key}`);
   await ui.link("history").click();
-  await ui.click("restore");
+  await ui.restoreButton.click();
   await ui.sees("valueRestored", { key });
   const { node } = await cluster.v2<{ node: { ttl: number } }>("GET", `keys${key}`);
   expect(node.ttl).toBeGreaterThan(3400);

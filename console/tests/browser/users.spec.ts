@@ -49,7 +49,7 @@ for (const store of STORES) {
     await ui.signOut();
     await ui.signIn(user);
     await ui.go(`users?store=${store}`);
-    const permission = `${home}* · ${ui.t("READ")}`;
+    const permission = `${ui.t("keysWithPrefix", { prefix: home })} · ${ui.t("READ")}`;
     await expect(ui.page.getByRole("listitem")).toHaveText([permission]);
     await ui.signOut();
     await ui.signIn("root");

@@ -138,7 +138,7 @@ test("edits of adjacent lines are merged, with their line ends", async ({ ui, cl
   await expect(ui.editor()).toHaveText("my a=1b=2");
   await ui.click("mergeTheirs");
   await ui.sees("conflictMerged");
-  await ui.save();
+  await ui.saveReviewed();
   expect(await cluster.content(home)).toEqual({ k: "my a=1\r\nb=3\r\n" });
 });
 
@@ -367,7 +367,7 @@ for (const store of STORES) {
     expect(await cluster.content(home, store)).toEqual({ k: "a\nb\nc theirs" });
     await expect(ui.editor("theirs")).toHaveText("abc theirs");
     await ui.audit();
-    await ui.save();
+    await ui.saveReviewed();
     expect(await cluster.content(home, store)).toEqual({ k: "mine a\nb\nc theirs" });
 
     await ui.type(" 1");
@@ -377,7 +377,7 @@ for (const store of STORES) {
     await expect(ui.editor("yours")).toHaveText("mine abc theirs 1");
     await ui.button("takeTheirs").press("Enter");
     await ui.type(" 3", "End", "yours");
-    await ui.save();
+    await ui.saveReviewed();
     expect(await cluster.content(home, store)).toEqual({ k: "mine a\nb\nc 2 3" });
   });
 
@@ -399,7 +399,7 @@ for (const store of STORES) {
     await expect(ui.editor("before")).toHaveText("first");
     await expect(ui.editor("after")).toHaveText("second");
     await ui.audit();
-    await ui.click("restore");
+    await ui.restoreButton.click();
     await expect(changes).toHaveCount(4);
     expect(await cluster.content(home, store)).toEqual({ k: "second", k2: "" });
   });

@@ -20,6 +20,9 @@ export const untick = (ui: Ui, key: string): Promise<void> =>
 export const pickFile = (ui: Ui, name: string, buffer: Buffer): Promise<void> =>
   ui.field("file", ui.dialog).setInputFiles({ name, mimeType: "text/plain", buffer });
 
+/** Names the folder from which an imported file came, and asks for the preview again. */
+export const importFrom = (ui: Ui, folder: string): Promise<void> => ui.enter("cutPrefix", folder);
+
 /** Presses Undo in the newest message, and waits until that has gone. */
 export async function undo(ui: Ui): Promise<void> {
   const button = await ui.button("undoThis", ui.toasts).last().elementHandle();

@@ -124,6 +124,17 @@ export class Ui {
     await byRole("menuitem").or(byRole("menuitemradio")).click();
   }
 
+  /** The last of the buttons that restore a revision of a key. */
+  get restoreButton(): Locator {
+    return this.page.getByRole("button", { name: this.t("restore").trim() }).last();
+  }
+
+  /** Saves the value after a conflict. */
+  async saveReviewed(): Promise<void> {
+    await this.click("saveReviewed");
+    await this.sees("saved");
+  }
+
   /** The messages that say what an action has done. */
   get toasts(): Locator {
     return this.page.getByRole("region", { name: this.t("messages") });

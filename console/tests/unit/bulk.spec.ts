@@ -3,8 +3,8 @@
 import { expect, test } from "@playwright/test";
 import type { Bytes } from "../../src/model/bytes";
 import { parseMoment } from "../../src/model/moments";
-import { importedName, proposedCut, renamer } from "../../src/model/places";
-import { below, withoutKeys } from "../../src/model/spans";
+import { importedNames, renamer } from "../../src/model/places";
+import { below, covers, only, type Span, without, withoutKeys } from "../../src/model/spans";
 
 test("a move cuts no name apart", () => {
   const cases: [string, boolean, string, boolean, string, string][] = [
@@ -21,30 +21,44 @@ test("a move cuts no name apart", () => {
   }
 });
 
-test("an import doubles no path", () => {
-  const cases: [string[], string, string[], string?][] = [
-    [["/f/", "/f//a", "/f/f/b"], "/f/", ["/f/", "/f//a", "/f/f/b"]],
-    [["/f/a", "/f/b/c"], "/f", ["/f/a", "/f/b/c"]],
-    [["/f/test", "/f/testing"], "/f/test", ["/f/test", "/f/testing"]],
-    [["/f/a", "/f/b/c"], "/g", ["/g/a", "/g/b/c"]],
-    [["/f/a", "b"], "", ["/f/a", "b"]],
-    [["/f/a", "b"], "/", ["/f/a", "/b"]],
-    [["f/a"], "/f/", ["/f/a"]],
-    [["db/port"], "/f/", ["/f/db/port"]],
-    [["port"], "db.", ["db.port"]],
-    [["/prod/db/a"], "/staging/", ["/staging/db/a"]],
-    [["/prod/db/a"], "/env/staging/", ["/env/staging/db/a"]],
-    [["/prod/db/a"], "/staging/db/", ["/staging/db/a"]],
-    [["/prod/db/a"], "/pg/", ["/pg/a"], "etch-prod-db (1).json"],
-    [["/prod2/db/a"], "/prod", ["/prod/db/a"], "etch-prod2.json"],
-    [["/prod/db/a"], "/old/", ["/old/prod/db/a"], "etch-all-keys.yaml"],
-    [["prod/db/a"], "staging/", ["staging/db/a"], "etch-prod.json"],
-    [["db/a"], "/app/", ["/app/db/a"], "db.json"],
+test("an import names its keys as etcdctl apply does", () => {
+  const cases: [names: string[], folder: string, cut: string, expected: string[] | string][] = [
+    [["/f/", "/f//a", "/f/f/b"], "/f/", "", ["/f/", "/f//a", "/f/f/b"]],
+    [["/f/a", "/f/b/c"], "/f", "", ["/f/a", "/f/b/c"]],
+    [["/f/a", "b"], "", "", ["/f/a", "b"]],
+    [["/f/a", "b"], "/", "", ["/f/a", "/b"]],
+    [["config/a"], "/config/", "", ["/config/config/a"]],
+    [["port"], "db.", "", ["db.port"]],
+    [["/prod/db/a"], "/staging/", "/prod", ["/staging/db/a"]],
+    [["prod/db/a"], "staging/", "prod/", ["staging/db/a"]],
+    [["/prod/db/a"], "/old/", "/", ["/old/prod/db/a"]],
+    [["/w/prod-eu/host"], "/w/prod", "", "outsideOfFolder"],
+    [["/prod/db/a"], "/staging/", "", "outsideOfFolder"],
+    [["/prod/a", "/prod2/a"], "/staging/", "/prod", "lacksCutPrefix"],
+    [["f/a"], "f/", "", "fullOrRelative"],
   ];
-  for (const [keys, folder, expected, file] of cases as [Bytes[], Bytes, string[], string?][]) {
-    const cut = proposedCut(keys, folder, file);
-    expect(keys.map((key) => importedName(key, folder, cut))).toEqual(expected);
+  for (const [names, folder, cut, expected] of cases) {
+    const keys = () => importedNames(names as Bytes[], folder as Bytes, cut as Bytes);
+    if (typeof expected === "string") expect(keys, names.join()).toThrow(expected);
+    else expect(keys()).toEqual(expected);
   }
+});
+
+test("a difference of spans has exactly the keys that only the first have", () => {
+  const bounds = ["", "a", "b", "c"] as Bytes[];
+  const all = bounds.flatMap((from) => bounds.map((until) => ({ from, until })));
+  const spans = all.filter(({ from, until }) => !until || from < until);
+  const has = (some: Span[], key: string) => some.some((it) => covers([it], only(key as Bytes)));
+  for (const one of spans)
+    for (const two of spans)
+      for (const three of spans) {
+        for (const key of ["0", "a", "b", "c", "d"]) {
+          if (
+            has(without([one, two], [three]), key) !== (has([one, two], key) && !has([three], key))
+          )
+            throw new Error(JSON.stringify({ one, two, three, key }));
+        }
+      }
 });
 
 test("moments are read as people type them", () => {
@@ -64,10 +78,11 @@ test("moments are read as people type them", () => {
         "6:50 PM",
         "today 18:50",
         "2026/12/24 18：50",
-        "2026-12-24T19:50:00+02:00",
+        "2026-12-24T19:50:00.0+02:00",
       ],
+      "2026-12-24T17:50:00.999Z": ["18:50:00", "Dec 24, 2026, 18:50:00", "2026年12月24日 18:50:00"],
       "2026-12-24T16:30Z": ["1h30m", "1.5 hours ago", "2026-12-24 16:30 UTC"],
-      "2026-12-23T18:30Z": ["19:30", "yesterday 19:30", "昨天19:30", "2026年12月23日 19:30:00"],
+      "2026-12-23T18:30Z": ["19:30", "yesterday 19:30", "昨天19:30", "2026年12月23日 19:30"],
       "2026-12-23T18:00Z": ["a day ago", "1d"],
       "2026-06-30T22:00Z": ["2026-07-01"],
     };

@@ -2,7 +2,7 @@
 
 import { execFileSync } from "node:child_process";
 import { expect, test } from "@playwright/test";
-import { durationText, MESSAGES, sizeText } from "../../src/messages";
+import { durationText, MESSAGES, sizeText, translate } from "../../src/messages";
 import {
   type Bytes,
   fromText,
@@ -116,4 +116,9 @@ test("both languages of a message have the same fields", () => {
   for (const [name, [english, chinese]] of Object.entries(MESSAGES)) {
     expect(fields(chinese), name).toEqual(fields(english));
   }
+});
+
+test("in Chinese, revoking and undoing have different words", () => {
+  for (const name of ["revoke", "revokeRole", "leaseRevoked", "roleRevoked"] as const)
+    expect(translate("zh", name)).not.toContain(translate("zh", "undoThis"));
 });

@@ -83,3 +83,29 @@ test("dig asks an address that the user can reach", () => {
     expect(digCommand(addresses.split(","), "10.0.0.1", "a.lan")).toBe(`dig ${expected} a.lan SRV`);
   }
 });
+
+test("a service has the records at and below its name, except those of other groups", () => {
+  const zones = new Zones({ addresses: [], prefix: "/dns", zones: ["lan"] });
+  const groups = { "web/a": "", "web/eu": "", "web/eu/b": "", "grp/a": "one", "grp/x/b": "two" };
+  const entries = Object.entries(groups).flatMap(([path, group]) => {
+    const value = JSON.stringify({ host: "10.0.0.1", group });
+    return zones.entry(fromText(`/dns/lan/${path}`), fromText(value), "") ?? [];
+  });
+  const counts = zones.services(entries).map(({ name, instances }) => `${name} ${instances}`);
+  expect(counts).toEqual(["eu.web.lan 2", "grp.lan 1", "web.lan 3", "x.grp.lan 1"]);
+});
+
+test("only the records that DNS has decide the group", () => {
+  const zones = new Zones({ addresses: [], prefix: "/dns", zones: ["lan"] });
+  const count = (groups: Record<string, string | null>) => {
+    const entries = Object.entries(groups).flatMap(([path, group]) => {
+      const value = group === null ? "broken" : JSON.stringify({ host: "10.0.0.1", group });
+      return zones.entry(fromText(`/dns/lan/${path}`), fromText(value), "") ?? [];
+    });
+    return zones.services(entries).find(({ name }) => name === "g.lan")?.instances;
+  };
+  expect(count({ "g/a": "x", "g/b": null, "g/eu/c": "z" })).toBe(1);
+  expect(count({ "g/a": "x", "g/b": "", "g/eu/c": "z" })).toBe(2);
+  expect(count({ "g/a": "x", "g/b": "y", "g/eu/c": "z" })).toBe(3);
+  expect(count({ g: "x", "g/b": "y" })).toBe(1);
+});

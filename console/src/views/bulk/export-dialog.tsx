@@ -35,7 +35,9 @@ export const FORMAT_NAMES: Record<ImportFormat, string> = {
 export function ExportDialog({ onClose, ...subject }: Subject & { onClose: () => void }) {
   const loaded = useLoad(async (signal): Promise<Pair[]> => {
     const items = await collect(store.value, subject.targets, signal);
-    return lasting(items).filter(({ key }) => !isDirectory(store.value, key));
+    const above = store.value.name === "v2" ? foldersAbove(commonParent(subject.targets), "/") : [];
+    const directories = (await store.value.lookUp(above, signal)).flatMap((it) => it ?? []);
+    return withoutImpliedDirectories(lasting(items, directories));
   }, []);
   const [format, setFormat] = useState<ExportFormat>("json");
   const [address, setAddress] = useState("");
@@ -54,7 +56,11 @@ export function ExportDialog({ onClose, ...subject }: Subject & { onClose: () =>
         <Await loaded={loaded} busy="readingKeys">
           {(pairs) => (
             <>
-              <p role="status">{t("exportNote", { count: pairs.length })}</p>
+              <p role="status">
+                {t("exportNote", {
+                  count: pairs.filter(({ key }) => !isDirectory(store.value, key)).length,
+                })}
+              </p>
               <form
                 class="row apart export-way"
                 onSubmit={submit(async () =>
@@ -71,7 +77,7 @@ export function ExportDialog({ onClose, ...subject }: Subject & { onClose: () =>
               </form>
               <form
                 class="stack export-way"
-                onSubmit={submit(() => handOver(address, store.value.name, pairs, name))}
+                onSubmit={submit(() => handOver(address, store.value.name, pairs))}
               >
                 <h3>{t("toCluster")}</h3>
                 <Field
@@ -97,8 +103,10 @@ export function ExportDialog({ onClose, ...subject }: Subject & { onClose: () =>
 }
 
 /** Leaves out the keys that expire. Imported, a lock or a registration would stay for ever. */
-function lasting(items: Stored[]): Pair[] {
-  const expiring = new Set(items.filter(({ lease, ttl }) => lease || ttl).map(({ key }) => key));
+function lasting(items: Stored[], directoriesAbove: Stored[]): Pair[] {
+  const expiring = new Set(
+    [...items, ...directoriesAbove].filter(({ lease, ttl }) => lease || ttl).map(({ key }) => key),
+  );
   // A v2 directory takes its keys along when it expires.
   const expires = (key: Bytes) =>
     expiring.has(key) ||
@@ -106,7 +114,15 @@ function lasting(items: Stored[]): Pair[] {
   return items.flatMap(({ key, value }) => (expires(key) ? [] : { key, value }));
 }
 
-/** Returns the folder that an import replaces with its destination. */
+/** Keeps only the empty v2 directories. An import creates the others with their content. */
+function withoutImpliedDirectories(pairs: Pair[]): Pair[] {
+  if (store.value.name !== "v2") return pairs;
+  const above = ({ key }: Pair) => foldersAbove(key, "/").filter((it) => it !== key);
+  const implied = new Set([store.value.root, ...pairs.flatMap(above)]);
+  return pairs.filter(({ key }) => !implied.has(key));
+}
+
+/** Returns the folder after which the file is named. */
 function exportedFolder(targets: Target[]): Bytes {
   const single = renamed(targets);
   if (single?.isFolder) return single.key;

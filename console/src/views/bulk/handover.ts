@@ -5,7 +5,6 @@
  */
 
 import { signal } from "@preact/signals";
-import { toText } from "../../model/bytes";
 import type { Pair } from "../../model/files";
 import { Refusal } from "../../model/refusal";
 import type { StoreName } from "../../server/session";
@@ -14,21 +13,19 @@ import { go, linkWith, parameter } from "../../ui/route";
 export interface Received {
   origin: string;
   pairs: Pair[];
-  /** The name that the export would have as a file. */
-  fileName?: string;
 }
 
 const READY = "etch: ready for keys";
 
 export const received = signal<Received | null>(null);
 
-export function handOver(address: string, store: StoreName, pairs: Pair[], fileName: string): void {
+export function handOver(address: string, store: StoreName, pairs: Pair[]): void {
   const base = address
     .trim()
     .replace(/#.*/, "")
     .replace(/(\/console)?\/?$/, "");
   const url = /^https?:\/\//.test(base)
-    ? URL.parse(`${base}/console/#/keys?store=${store}&receive=${encodeURIComponent(fileName)}`)
+    ? URL.parse(`${base}/console/#/keys?store=${store}&receive=1`)
     : null;
   const tab = url && window.open(url);
   if (!url || !tab) throw new Refusal("badAddress");
@@ -44,14 +41,13 @@ export function handOver(address: string, store: StoreName, pairs: Pair[], fileN
 export function awaitHandover(): void {
   const opener = window.opener as Window | null;
   if (!opener || !parameter("receive")) return;
-  const fileName = toText(parameter("receive")) ?? undefined;
   go(linkWith({ receive: "" }));
   const isBytes = (it: unknown) => typeof it === "string" && !/[\u0100-\uffff]/.test(it);
   const receive = ({ source, origin, data }: MessageEvent) => {
     if (source !== opener || !Array.isArray(data)) return;
     if (!data.every((pair) => isBytes(pair?.key) && isBytes(pair?.value))) return;
     removeEventListener("message", receive);
-    received.value = { origin, pairs: data, fileName };
+    received.value = { origin, pairs: data };
   };
   addEventListener("message", receive);
   opener.postMessage(READY, "*");

@@ -13,7 +13,8 @@ import {
   readFile,
 } from "../../model/files";
 import { BYTES_MAX, limiter, tooMuch } from "../../model/limits";
-import { importedName, proposedCut } from "../../model/places";
+import { importedNames, withSeparator } from "../../model/places";
+import { asFolder } from "../../model/spans";
 import { planWrites } from "../../server/plans";
 import { Check, Field, Select } from "../../ui/controls";
 import { Notice } from "../../ui/layout";
@@ -34,10 +35,10 @@ export function ImportDialog({
   const [chosenFormat, setFormat] = useState<ImportFormat>();
   const [seenFormat, setSeenFormat] = useState<ImportFormat>("json");
   const [folder, setFolder] = useState(showKey(prefix));
-  const [typedCut, setCut] = useState<string>();
-  const [proposed, setProposed] = useState("");
+  const [cut, setCut] = useState("");
   const [replaces, setReplaces] = useState(false);
   const id = useId();
+  const into = (store.value.name === "v2" ? asFolder : withSeparator)(parse(folder));
 
   const read = async (): Promise<Pair[]> => {
     if (file && file.size > BYTES_MAX) throw tooMuch();
@@ -51,14 +52,9 @@ export function ImportDialog({
     const pairs = received?.pairs ?? (await read());
     pairs.forEach(limiter());
     signal.throwIfAborted();
-    const into = parse(folder);
-    const keys = pairs.map((pair) => pair.key);
-    const cut =
-      typedCut === undefined
-        ? proposedCut(keys, into, received?.fileName ?? file?.name)
-        : parse(typedCut);
-    setProposed(showKey(cut));
-    const writes = pairs.map(({ key, value }) => ({ key: importedName(key, into, cut), value }));
+    const names = pairs.map((pair) => pair.key);
+    const keys = importedNames(names, into, parse(cut));
+    const writes = pairs.map(({ value }, at) => ({ key: keys[at] as Bytes, value }));
     return planWrites(store.value, writes, { replaces, moves: false }, signal);
   };
   const onFile = (picked?: File) => {
@@ -72,11 +68,13 @@ export function ImportDialog({
     <PlanDialog
       title={t("import")}
       subject={
-        folder ? t("subjectInto", { folder }) : t("subjectIntoStore", { store: store.value.name })
+        folder
+          ? t("subjectInto", { folder: showKey(into) })
+          : t("subjectIntoStore", { store: store.value.name })
       }
       doneText="doneImport"
       plan={plan}
-      typed={[text, folder, typedCut]}
+      typed={[text, folder, cut]}
       choices={[file, encoding, chosenFormat, replaces]}
       isReady={Boolean(received ?? file ?? text)}
       {...ends}
@@ -130,7 +128,7 @@ export function ImportDialog({
         />
         <Field
           label={t("cutPrefix")}
-          value={typedCut ?? proposed}
+          value={cut}
           onInput={(event) => setCut(event.currentTarget.value)}
         />
       </div>

@@ -14,13 +14,14 @@ import { ExportDialog } from "./export-dialog";
 import { received } from "./handover";
 import { ImportDialog } from "./import-dialog";
 import { type ChangeRow, RevertChangeDialog, RevertDialog } from "./revert-dialog";
+import { SpaceDialog } from "./space-dialog";
 
 type TargetsKind = "export" | "copy" | "move" | "delete";
 
 export type BulkRequest =
   /** `scope` names the targets in the dialog, such as "the 6 keys found". */
   | { kind: TargetsKind; targets: Target[]; scope?: string }
-  | { kind: "import"; prefix: Bytes }
+  | { kind: "import" | "space"; prefix: Bytes }
   | { kind: "revert"; target: Target }
   | { kind: "revertChange"; row: ChangeRow };
 
@@ -72,6 +73,8 @@ export function BulkDialog({ onDone }: { onDone?: () => void }) {
   switch (asked.kind) {
     case "import":
       return <ImportDialog prefix={asked.prefix} {...ends} />;
+    case "space":
+      return <SpaceDialog prefix={asked.prefix} onClose={onClose} />;
     case "revert":
       return <RevertDialog target={asked.target} {...ends} />;
     case "revertChange":

@@ -1,12 +1,13 @@
-/** The view Cluster: findings, members and maintenance. */
+/** The view Cluster: findings, members, limits and maintenance. */
 
 import { Plus, Server } from "lucide";
 import { t } from "../../messages";
 import { knownCluster } from "../../server/cluster";
-import { rightsIn } from "../../server/session";
+import { isGoEtcd, rightsIn } from "../../server/session";
 import { Button } from "../../ui/button";
 import { Facts } from "../../ui/controls";
 import { Card } from "../../ui/layout";
+import { Limits } from "./limits";
 import { Maintenance } from "./maintenance";
 import { openAddDialog } from "./member-dialogs";
 import { MemberTable, mayChangeMembers } from "./member-table";
@@ -30,6 +31,7 @@ export function ClusterView() {
             />
             <MemberTable cluster={cluster} isDetailed />
           </Card>
+          {rightsIn("v3").isRoot && !isGoEtcd() && <Limits />}
           {rightsIn("v3").isRoot && <Maintenance revision={cluster.revision} />}
         </>
       )}

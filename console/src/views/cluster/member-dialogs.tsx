@@ -3,6 +3,7 @@
 import { signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
 import { t } from "../../messages";
+import { Refusal } from "../../model/refusal";
 import {
   addMember,
   type Cluster,
@@ -16,6 +17,7 @@ import { Button } from "../../ui/button";
 import { Check, Field } from "../../ui/controls";
 import { Dialog, FormDialog } from "../../ui/dialog";
 import { Command, Notice } from "../../ui/layout";
+import { Problem } from "../../ui/status";
 import { notify } from "../../ui/toasts";
 import { clientUrlBeside, startCommand } from "./commands";
 import { hasFinding, nameOf, quorumOf } from "./members";
@@ -46,14 +48,24 @@ export function MemberDialog({ cluster }: { cluster: Cluster }) {
   return <Shown cluster={cluster} member={opened.value.member} />;
 }
 
+/** The cluster learns a member's name only when that starts. Until then, the browser keeps it. */
+const placeOfName = ({ id }: Member): string => `etch-member-${id}`;
+
+const plannedName = (member: Member): string =>
+  member.name || localStorage.getItem(placeOfName(member)) || nameOf(member);
+
+const isTaken = (name: string, members: Member[]): boolean =>
+  members.some((member) => plannedName(member) === name);
+
 function Add({ cluster }: { cluster: Cluster }) {
   const [isLearner, setLearner] = useState(true);
   const add = async (field: (name: string) => string) => {
     const [name, url] = [field("name"), field("url").trim()];
+    if (isTaken(name, cluster.members)) throw new Refusal("nameTaken", { name });
     const member = await addMember(url, isLearner);
+    localStorage.setItem(placeOfName(member), name);
     notify(t("memberAdded", { name }));
-    // The cluster learns the name only when the member starts.
-    openMemberDialog("start", { ...member, name });
+    openMemberDialog("start", member);
   };
   return (
     <FormDialog
@@ -90,9 +102,10 @@ function Add({ cluster }: { cluster: Cluster }) {
 }
 
 function Start({ cluster, member }: Props) {
-  const [name, setName] = useState(nameOf(member));
+  const [name, setName] = useState(plannedName(member));
   const [clientUrl, setClientUrl] = useState(clientUrlBeside(member.peer_urls?.[0] ?? ""));
-  const members = [...cluster.members.filter(({ id }) => id !== member.id), member];
+  const others = cluster.members.filter(({ id }) => id !== member.id);
+  const members = [...others, member];
   return (
     <Dialog title={t("startMember")} subject={name} isWide onClose={close}>
       <div class="stack">
@@ -110,7 +123,11 @@ function Start({ cluster, member }: Props) {
             onInput={(event) => setClientUrl(event.currentTarget.value)}
           />
         </div>
-        <Command text={startCommand({ ...cluster, members }, member, name, clientUrl)} />
+        {isTaken(name, others) ? (
+          <Problem error={new Refusal("nameTaken", { name })} />
+        ) : (
+          <Command text={startCommand({ ...cluster, members }, member, name, clientUrl)} />
+        )}
         {member.is_learner && <p>{t("promoteLater")}</p>}
         <div class="row end">
           <Button label={t("close")} onClick={close} />

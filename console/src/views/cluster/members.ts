@@ -32,6 +32,12 @@ export const takesPart = (member: Member): boolean => member.participation === "
 export const hasFinding = ({ findings = [] }: Cluster, ...kinds: string[]): boolean =>
   findings.some(({ kind }) => kinds.includes(kind));
 
+/** Returns the number of available voters if there is no quorum. None of them takes part then. */
+export function votersWithoutQuorum({ findings = [] }: Cluster): number | undefined {
+  const finding = findings.find(({ kind }) => kind === "no-quorum");
+  return finding && Number(finding.amount ?? 0);
+}
+
 /** Sorts by name. Members that have not started have none, and come last. */
 export const sorted = (members: Member[]): Member[] =>
   members.toSorted(

@@ -1,4 +1,4 @@
-/** The right side for a key: its facts, its actions, and its value or history. */
+/** The right side for a key: its facts, its actions, and its value, history or access. */
 
 import { Clipboard, Eye, Terminal, Timer } from "lucide";
 import { useState } from "preact/hooks";
@@ -7,35 +7,41 @@ import { type Bytes, show, showShort, toBase64, toText } from "../../model/bytes
 import { only, parentOf } from "../../model/spans";
 import type { Item } from "../../server/browse";
 import { changes } from "../../server/changes";
-import { leaseEnd, leaseHex } from "../../server/leases";
-import { mayWrite } from "../../server/session";
+import { isLockKey, leaseHex } from "../../server/leases";
+import { mayWrite, rightsIn } from "../../server/session";
 import { AuthorName, authorText } from "../../ui/author";
 import { Button, CopyButton, copy } from "../../ui/button";
 import { Countdown, Facts } from "../../ui/controls";
 import { useRead } from "../../ui/hooks";
+import { Notice } from "../../ui/layout";
 import { Menu, type MenuItem } from "../../ui/menu";
 import { go, linkTo, linkWith, parameter, store } from "../../ui/route";
 import { Await } from "../../ui/status";
 import { Time } from "../../ui/time";
 import { bulkItems } from "../bulk/requests";
+import { KeyAccess } from "../users/key-access";
 import { fitsCommand, getCommand, putCommand } from "./commands";
 import { draftOf } from "./drafts";
 import { ExpiryDialog } from "./expiry";
 import { useFollowed } from "./following";
 import { Head, KubernetesSwitch } from "./head";
 import { History } from "./history";
+import { linkOf } from "./links";
 import { EditMark } from "./row-parts";
+import { useEnd } from "./time-left";
 import { ValueEditor } from "./value";
 
-/** Renewing a lease changes no key, so no event tells of it. */
-const LEASE_REFRESH_MS = 3000;
+/** Only root may read the users and roles. */
+const TABS = ["value", "history", "access"] as const;
 
 export function KeyDetail({ name }: { name: Bytes }) {
   const target = { key: name, isFolder: false };
-  const loaded = useFollowed(target, () => store.value.get(name));
-  const item = loaded.value;
+  const loaded = useFollowed(target, () => occupantOf(name));
+  const directory = loaded.value?.isFolder ? loaded.value : null;
+  const item = directory ? null : loaded.value;
   const [setsExpiry, setSetsExpiry] = useState(false);
-  const showsHistory = parameter("tab") === "history";
+  const tabs = rightsIn(store.value.name).isRoot ? TABS : TABS.slice(0, -1);
+  const tab = tabs.find((it) => it === parameter("tab")) ?? "value";
   const title = (
     <>
       <h2 class="key">{showShort(name)}</h2>
@@ -46,7 +52,7 @@ export function KeyDetail({ name }: { name: Bytes }) {
   return (
     <>
       <Head folder={parentOf(target)} title={title}>
-        {item && mayWrite(store.value.name, only(name)) && (
+        {item && mayWrite(store.value.name, only(name)) && !isLockKey(name, item.lease) && (
           <Button
             label={t("setExpiry")}
             icon={Timer}
@@ -59,25 +65,48 @@ export function KeyDetail({ name }: { name: Bytes }) {
       {item ? <KeyFacts item={item} /> : <PlannedExpiry name={name} />}
       <KubernetesSwitch span={only(name)} />
       <nav class="tabs" aria-label={t("details")}>
-        <a href={linkWith({ tab: "", revision: "", before: "" })} aria-current={!showsHistory}>
-          {t("value")}
-        </a>
-        <a href={linkWith({ tab: "history" })} aria-current={showsHistory}>
-          {t("history")}
-        </a>
+        {tabs.map((it) => (
+          <a
+            key={it}
+            href={linkWith({
+              tab: it === "value" ? "" : it,
+              revision: "",
+              before: "",
+              against: "",
+            })}
+            aria-current={it === tab}
+          >
+            {t(it)}
+          </a>
+        ))}
       </nav>
+      {directory && (
+        <Notice>
+          <span>{t("isDirectory")}</span>
+          <a href={linkOf(directory)}>{t("openDirectory")}</a>
+        </Notice>
+      )}
       <Await loaded={loaded} busy="loadingValue">
-        {(stored) =>
-          showsHistory ? (
-            <History name={name} stored={stored} />
+        {() =>
+          tab === "access" ? (
+            <KeyAccess name={name} />
+          ) : directory ? null : tab === "history" ? (
+            <History name={name} stored={item ?? null} />
           ) : (
-            <ValueEditor name={name} loaded={stored} />
+            <ValueEditor name={name} loaded={item ?? null} />
           )
         }
       </Await>
       {item && setsExpiry && <ExpiryDialog item={item} onClose={() => setSetsExpiry(false)} />}
     </>
   );
+}
+
+/** Returns the key, or the v2 directory that has its name. */
+async function occupantOf(key: Bytes): Promise<Item | null> {
+  const item = await store.value.get(key);
+  if (item || store.value.name === "v3") return item;
+  return key.endsWith("/") ? null : store.value.get(`${key}/` as Bytes);
 }
 
 function itemsFor(item: Item): MenuItem[] {
@@ -105,18 +134,14 @@ function itemsFor(item: Item): MenuItem[] {
 }
 
 function KeyFacts({ item }: { item: Item }) {
-  const { key, lease, revision, ttl } = item;
+  const { key, lease, revision } = item;
   const author = useRead(
     async () =>
       (await changes(store.value.name, { key, isFolder: false }, { limit: 1 })).changes[0],
     [key],
     { version: revision },
   ).value;
-  const endsAt = useRead(
-    async () => (lease ? leaseEnd(lease) : ttl && performance.now() + 1000 * ttl),
-    [lease, ttl > 0],
-    { version: revision, everyMs: lease ? LEASE_REFRESH_MS : 0 },
-  ).value;
+  const endsAt = useEnd(item);
   return (
     <Facts
       facts={[

@@ -6,7 +6,7 @@ import { showShort } from "../../model/bytes";
 import { parseSeconds } from "../../model/moments";
 import { Refusal } from "../../model/refusal";
 import type { Item } from "../../server/browse";
-import { leaseHex, leases } from "../../server/leases";
+import { leaseHex, leases, parseLeaseId } from "../../server/leases";
 import { Field, Select } from "../../ui/controls";
 import { FormDialog } from "../../ui/dialog";
 import { useRead } from "../../ui/hooks";
@@ -72,10 +72,7 @@ export function expiryOf(field: (name: string) => string): Expiry {
     if (!ttl || ttl > TTL_MAX) throw new Refusal("badTtl");
     return { lease: "", ttl };
   }
-  const [, sign = "", digits] =
-    /^(-?)(?:0x)?0*([1-9a-f][\da-f]{0,15})$/i.exec(field("lease").trim()) ?? [];
-  if (!digits) throw new Refusal("badLeaseId");
-  return { lease: String(BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n))), ttl: 0 };
+  return { lease: parseLeaseId(field("lease")), ttl: 0 };
 }
 
 /** Changes the lease or TTL of a key, and keeps its stored value. */

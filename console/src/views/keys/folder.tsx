@@ -1,6 +1,7 @@
 /** The right side for a folder or a search: its actions and its table. */
 
 import {
+  ChartPie,
   ChevronDown,
   Eye,
   FolderOpen,
@@ -19,7 +20,7 @@ import { below, parentOf } from "../../model/spans";
 import { children, summary } from "../../server/browse";
 import { isGoEtcd, mayWrite, rightsIn } from "../../server/session";
 import { Button, copy } from "../../ui/button";
-import { Check } from "../../ui/controls";
+import { Check, Countdown } from "../../ui/controls";
 import { useLoad } from "../../ui/hooks";
 import { Command, Empty } from "../../ui/layout";
 import { Menu, type MenuItem } from "../../ui/menu";
@@ -33,6 +34,7 @@ import { Head, KubernetesSwitch } from "./head";
 import { KeyTable } from "./key-table";
 import { linkOf, linkToTable } from "./links";
 import type { RowsProps } from "./rows";
+import { useEnd } from "./time-left";
 
 type Props = Required<RowsProps> & { folder: Bytes };
 
@@ -89,6 +91,12 @@ function FolderHead({ folder, listing, ticks }: Props) {
     ...(ticks.selection.size > 0 ? [] : bulkItems([target])),
     { label: t("folderChanges"), icon: History, onSelect: () => go(linkTo("changes", { prefix })) },
     { label: t("watch"), icon: Eye, onSelect: () => go(linkTo("watch", { prefix })) },
+    name === "v3" &&
+      !isGoEtcd() && {
+        label: t("usedSpace"),
+        icon: ChartPie,
+        onSelect: () => openBulk({ kind: "space", prefix }),
+      },
     fitsCommand(folder) && {
       label: t("copyGetCommand"),
       icon: Terminal,
@@ -124,13 +132,27 @@ function FolderHead({ folder, listing, ticks }: Props) {
         <Menu label={t("moreActions")} items={items.filter((item) => item !== false)} />
       </Head>
       <div class="row apart">
-        <p class="muted">{isListed && <Totals folder={folder} />}</p>
+        <p class="muted">
+          {isListed && <Totals folder={folder} />}
+          {name === "v2" && <DirectoryExpiry folder={folder} />}
+        </p>
         <Check
           label={t("flatList")}
           checked={Boolean(listing.query)}
           onChange={(isFlat) => go(linkWith({ flat: isFlat ? "1" : "" }))}
         />
       </div>
+    </>
+  );
+}
+
+function DirectoryExpiry({ folder }: { folder: Bytes }) {
+  const endsAt = useEnd({ key: folder, isFolder: true, lease: "", ttl: 0, revision: 0 });
+  if (!endsAt) return null;
+  return (
+    <>
+      {` · ${t("expiresIn")} `}
+      <Countdown endsAt={endsAt} />
     </>
   );
 }
@@ -184,12 +206,17 @@ function NoKeys({ folder }: { folder: Bytes }) {
     const { entries } = await children(other, prefix, NO_BYTES, { limit: 2 });
     return entries.some((entry) => !entry.isFolder || entry.key !== prefix);
   }, [folder]).value;
+  const isDirectory = useLoad(
+    async () => name === "v2" && folder !== root && (await store.value.get(folder))?.isFolder,
+    [folder],
+  ).value;
+  const title = isEmptyStore ? "storeIsEmpty" : isDirectory ? "emptyDirectory" : "noKeys";
   const otherLink = linkTo("keys", {
     store: other === "v2" ? "v2" : "",
     folder: folder === root ? "" : folder,
   });
   return (
-    <Empty icon={FolderOpen} title={t(isEmptyStore ? "storeIsEmpty" : "noKeys", { store: name })}>
+    <Empty icon={FolderOpen} title={t(title, { store: name })}>
       {isInOther && (
         <p>
           {t("keysInOtherStore", { store: other })}{" "}

@@ -1,4 +1,4 @@
-/** The changes of a key, each with its differences from the value before. */
+/** The changes of a key, each with its differences from the value before, or from any other. */
 
 import "./history.css";
 import { RotateCcw } from "lucide";
@@ -10,11 +10,14 @@ import { Refusal } from "../../model/refusal";
 import { only } from "../../model/spans";
 import { decode, history, type Item, type PastChange } from "../../server/browse";
 import { type Author, changes } from "../../server/changes";
+import { isLockKey } from "../../server/leases";
 import { generation, mayWrite, reloadViews } from "../../server/session";
 import { commit } from "../../server/undo";
+import { missingDirectories } from "../../server/v2";
 import { endedLeases } from "../../server/v3";
 import { AuthorName } from "../../ui/author";
 import { Button } from "../../ui/button";
+import { Select } from "../../ui/controls";
 import { useAction, useLoad, useRead } from "../../ui/hooks";
 import { go, linkWith, parameter, store } from "../../ui/route";
 import { SecretPane, useSecret } from "../../ui/secret";
@@ -74,7 +77,10 @@ export function History({ name, stored }: { name: Bytes; stored: Item | null }) 
             </nav>
             <div class="value">
               {change ? (
-                <Differences name={name} stored={stored} change={change} />
+                <>
+                  <ComparedWith changes={changes.filter((it) => it !== change)} />
+                  <Differences name={name} stored={stored} change={change} />
+                </>
               ) : (
                 !next && <p>{t("noHistory")}</p>
               )}
@@ -83,6 +89,23 @@ export function History({ name, stored }: { name: Bytes; stored: Item | null }) 
         );
       }}
     </Await>
+  );
+}
+
+/** The choice stays while the user turns the pages, so that any two revisions can be compared. */
+function ComparedWith({ changes }: { changes: PastChange[] }) {
+  const chosen: string = parameter("against");
+  const revisions = new Set([chosen, ...changes.map((it) => String(it.revision))].filter(Boolean));
+  return (
+    <Select
+      label={t("compareWith")}
+      options={[
+        ["", t("previousChange")],
+        ...[...revisions].map((revision) => [revision, t("changeAt", { revision })] as const),
+      ]}
+      value={chosen}
+      onChange={(against) => go(linkWith({ against }))}
+    />
   );
 }
 
@@ -95,40 +118,42 @@ function Differences({
   stored: Item | null;
   change: PastChange;
 }) {
-  const loaded = useLoad(() => compare(name, change), [name, change.revision]);
+  const against = Number(parameter("against")) || 0;
+  const loaded = useLoad(() => compare(name, change, against), [name, change.revision, against]);
   const [oldItem, newItem] = loaded.value?.items ?? [];
   const secret = useSecret([name], [oldItem?.value, newItem?.value]);
   const action = useAction();
   const restore = (past: Item) =>
-    action.run(async () => {
+    action.run(async (signal) => {
       // A key that exists keeps its expiry. One that comes back gets the one that it had.
       const { value } = past;
       const { lease } = stored ?? past;
-      const revision = stored?.revision ?? 0;
-      const ttl = stored?.ttl ? ((await store.value.get(name))?.ttl ?? 0) : (stored ?? past).ttl;
-      if (!stored && (await endedLeases([past], new AbortController().signal)).size > 0)
-        throw new Refusal("restoreExpired");
-      const put = { kind: "put", key: name, value, revision, lease, ttl } as const;
+      const ttl = stored ? "kept" : past.ttl;
+      if (!stored) await checkMayReturn(past, signal);
+      const put = { kind: "put", key: name, value, base: stored, lease, ttl } as const;
       if (await commit(store.value, [[put]], t("valueRestored", { key: showShort(name) })))
-        return go(linkWith({ revision: "", before: "" }));
+        return go(linkWith({ revision: "", before: "", against: "" }));
       reloadViews();
       throw new Refusal("changedAgain");
     });
   return (
     <Await loaded={loaded} busy="loadingValue">
-      {({ past, texts: [left = "", right = ""], format }) => (
+      {({ revisions, items, texts: [left = "", right = ""], format }) => (
         <>
-          {past && past.value !== stored?.value && mayWrite(store.value.name, only(name)) && (
-            <div class="row">
-              <Button
-                label={t("restore")}
-                icon={RotateCcw}
-                kind="primary"
-                onClick={() => restore(past)}
-              />
-              {action.isRunning && <Busy text={t("saving")} />}
-            </div>
-          )}
+          <div class="sides">
+            {items.map((past, side) => (
+              <div key={side}>
+                {past && past.value !== stored?.value && mayWrite(store.value.name, only(name)) && (
+                  <Button
+                    label={t("restore", { revision: String(revisions[side]) })}
+                    icon={RotateCcw}
+                    onClick={() => restore(past)}
+                  />
+                )}
+              </div>
+            ))}
+          </div>
+          {action.isRunning && <Busy text={t("saving")} />}
           <Problem error={action.error} />
           <SecretPane secret={secret}>
             <Editor
@@ -142,6 +167,14 @@ function Differences({
       )}
     </Await>
   );
+}
+
+/** Refuses to bring back a key that would outlive its lease or directory, or that was a lock's. */
+async function checkMayReturn(past: Item, signal: AbortSignal): Promise<void> {
+  if ((await endedLeases([past], signal)).size > 0) throw new Refusal("restoreExpired");
+  if (isLockKey(past.key, past.lease)) throw new Refusal("restoreLock");
+  const [missing] = store.value.name === "v2" ? await missingDirectories([past.key], signal) : [];
+  if (missing) throw new Refusal("restoreHomeless", { key: showShort(missing) });
 }
 
 /** Reads a page of a key's changes. */
@@ -159,28 +192,32 @@ async function withAuthors(key: Bytes, before: number) {
   return { ...page, changes: page.changes.map((it) => ({ ...it, author: authorOf(it) })) };
 }
 
-/** Reads the values before and after a change, in a format that suits both. */
-async function compare(key: Bytes, change: PastChange) {
-  const [previous] = change.isCompacted
-    ? []
-    : (await history(store.value.name, key, change.revision)).changes;
-  const revisions = [previous, change].map((it) => (it && !it.isDelete ? it.revision : 0));
-  const items = await Promise.all(revisions.map((it) => (it ? store.value.get(key, it) : null)));
-  // A deletion offers the value that it has removed.
-  const past = items[change.isDelete ? 0 : 1];
+/** Reads the values of a change and of the revision `against`, by default the change before it. */
+async function compare(key: Bytes, change: PastChange, against: number) {
+  const [previous] =
+    against || change.isCompacted
+      ? []
+      : (await history(store.value.name, key, change.revision)).changes;
+  const revisions = [against || (previous?.revision ?? 0), change.revision].sort((a, b) => a - b);
+  const isAbsent = (revision: number) =>
+    !revision || [previous, change].some((it) => it?.revision === revision && it.isDelete);
+  const items = await Promise.all(
+    revisions.map((it) => (isAbsent(it) ? null : store.value.get(key, it))),
+  );
   const lists = items.flatMap((item) => (item ? [formatsOf(key, item.value)] : []));
   const common = (lists.at(-1) ?? []).filter((format) =>
     lists.every((list) => list.includes(format)),
   );
   if (common[0] === "kubernetes" && store.value.name === "v3") {
     const texts = await Promise.all(
-      revisions.map(async (it) => (it ? (await decode(key, it)).yaml : "")),
+      revisions.map(async (it, side) => (items[side] ? (await decode(key, it)).yaml : "")),
     );
-    if (!texts.includes(undefined)) return { past, items, texts, format: "yaml" as TextFormat };
+    if (!texts.includes(undefined))
+      return { revisions, items, texts, format: "yaml" as TextFormat };
   }
   const format = common.find(isTextFormat) ?? "hex";
   return {
-    past,
+    revisions,
     items,
     texts: items.map((item) => toEditor(item?.value ?? NO_BYTES, format)),
     format,

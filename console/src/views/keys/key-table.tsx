@@ -210,7 +210,7 @@ function Cells(props: {
         {isCounting ? (props.hasFailed ? "–" : t("counting")) : sizeText(entry.bytes)}
       </td>
       <td class="of-ttlColumn">
-        {(entry.ttl > 0 || entry.lease) && <TimeLeft key={entry.lease} entry={entry} />}
+        <TimeLeft item={entry} />
       </td>
       <td class="of-changedColumn">{!entry.isFolder && <Time ms={entry.author.unixMs} />}</td>
       <td class="of-authorColumn">{!entry.isFolder && <AuthorName of={entry.author} />}</td>

@@ -5,7 +5,7 @@ import type { Target } from "../../model/spans";
 import type { Query } from "../../server/browse";
 import { linkWith, parameter } from "../../ui/route";
 
-const NO_KEY = { key: "", tab: "", revision: "", before: "", new: "" };
+const NO_KEY = { key: "", tab: "", revision: "", before: "", against: "", new: "" };
 
 /** Returns the search or the flat list that the link asks for. */
 export function linkedQuery(): Query | null {

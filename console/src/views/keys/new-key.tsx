@@ -6,7 +6,7 @@ import { formatsOf, isTextFormat } from "../../model/formats";
 import { Refusal } from "../../model/refusal";
 import { Field } from "../../ui/controls";
 import { FormDialog } from "../../ui/dialog";
-import { go, linkWith, parameter, store } from "../../ui/route";
+import { go, linkWith, parameter, replace, store } from "../../ui/route";
 import { notify } from "../../ui/toasts";
 import { draftOf, newDraft, setDraft } from "./drafts";
 import { ExpiryFields, expiryOf } from "./expiry";
@@ -16,9 +16,7 @@ import { keyToFocus } from "./value";
 export function NewKeyDialog({ folder }: { folder: Bytes }) {
   // Going back in the browser must not open the dialog again.
   const close = () => {
-    if (!parameter("new")) return;
-    history.replaceState(null, "", linkWith({ new: "" }));
-    go(location.hash);
+    if (parameter("new")) replace(linkWith({ new: "" }));
   };
   const onSubmit = async (field: (name: string) => string) => {
     const [key, expiry] = [parse(field("key")), expiryOf(field)];

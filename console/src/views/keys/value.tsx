@@ -5,7 +5,7 @@ import { Download, EyeOff, FileUp, Save } from "lucide";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Editor } from "../../editor/editor";
 import { t } from "../../messages";
-import { type Bytes, fromArray, NO_BYTES, show, toArray } from "../../model/bytes";
+import { type Bytes, fromArray, NO_BYTES, show, showShort, toArray } from "../../model/bytes";
 import {
   type Format,
   formatsOf,
@@ -21,6 +21,7 @@ import { decode, type Item } from "../../server/browse";
 import { generation, mayWrite, rightsIn, session } from "../../server/session";
 import { Button } from "../../ui/button";
 import { download, Select } from "../../ui/controls";
+import { FormButton } from "../../ui/dialog";
 import { useAction, useRead } from "../../ui/hooks";
 import { Notice, Tag } from "../../ui/layout";
 import { store } from "../../ui/route";
@@ -36,6 +37,7 @@ import {
   save,
   setDraft,
 } from "./drafts";
+import { ExpiryFields, expiryOf } from "./expiry";
 
 /** The key whose editor takes the focus as soon as it is there. */
 export const keyToFocus = signal<Bytes | null>(null);
@@ -105,11 +107,15 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
     return true;
   };
   const ends = useMemo(() => unusualEnds(unchanged?.text ?? ""), [unchanged]);
-  const onSave = () => {
-    if (!current || !isWritable || (stored && !draft)) return;
-    choose(current.format);
+  const saveAs = async (version: Draft) => {
+    choose(version.format);
     const onStored = (item: Item | null) => setNewer({ item, than: loaded });
-    action.run(async () => setSaved(await save(store.value, name, current, onStored)));
+    setSaved(await save(store.value, name, version, onStored));
+  };
+  // Only the conflict's own button settles it, so that a repeated Save cannot.
+  const maySave = isWritable && Boolean(draft ? !draft.conflict : !stored);
+  const onSave = () => {
+    if (current && maySave) action.run(() => saveAs(current));
   };
   const onFormat = (next: Format) =>
     action.run(async () => {
@@ -126,7 +132,7 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
       if (picked.size > (session.value?.maxRequestBytes ?? 0)) throw new Refusal("tooLarge");
       const bytes = fromArray(new Uint8Array(await picked.arrayBuffer()));
       const fitting = formatsOf(name, bytes).find(isTextFormat) as TextFormat;
-      change({ ...newDraft(draft ? draft.base : stored, bytes, fitting), expiry: draft?.expiry });
+      change({ ...draft, ...newDraft(draft ? draft.base : stored, bytes, fitting) });
       if (file.current) file.current.value = "";
     });
   const onKeyDown = (event: KeyboardEvent) => {
@@ -192,7 +198,7 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
               label={t("save")}
               icon={Save}
               kind="primary"
-              aria-disabled={Boolean(stored && !draft)}
+              aria-disabled={!maySave}
               onClick={onSave}
             />
           )}
@@ -200,8 +206,20 @@ export function ValueEditor({ name, loaded }: { name: Bytes; loaded: Item | null
       </div>
       <Problem error={action.error} />
       {draft?.conflict && (
-        <Notice tone="warn" role="alert">
-          {t(draft.conflict)}
+        // The key takes the focus from the button when the next conflict follows.
+        <Notice key={draft.base?.revision} tone="warn" role="alert">
+          <span>{t(draft.conflict)}</span>
+          {draft.conflict === "conflictDeleted" ? (
+            <FormButton
+              title={t("recreateKey")}
+              subject={showShort(name)}
+              onSubmit={async (field) => saveAs({ ...draft, expiry: expiryOf(field) })}
+            >
+              <ExpiryFields first="ttl" />
+            </FormButton>
+          ) : (
+            <Button label={t("saveReviewed")} onClick={() => action.run(() => saveAs(draft))} />
+          )}
         </Notice>
       )}
       <SecretPane secret={secret}>

@@ -21,16 +21,12 @@ export async function write(
   doneText: string,
   expiry?: Expiry,
 ): Promise<boolean> {
-  const { lease, ttl } = expiry ?? {
-    lease: base?.lease ?? "",
-    ttl: base?.ttl ? ((await store.get(key))?.ttl ?? 0) : 0,
-  };
-  const granted = store.name === "v3" && ttl ? await grant(ttl) : "";
-  const end = granted ? { lease: granted, ttl: 0 } : { lease, ttl };
-  const revision = base?.revision ?? 0;
+  const granted = store.name === "v3" && expiry?.ttl ? await grant(expiry.ttl) : "";
+  const kept = { lease: base?.lease ?? "", ttl: "kept" } as const;
+  const end = granted ? { lease: granted, ttl: 0 } : (expiry ?? kept);
   const isWritten = await commit(
     store,
-    [[{ kind: "put", key, value, revision, ...end }]],
+    [[{ kind: "put", key, value, base, ...end }]],
     doneText,
     granted ? () => revokeIfUnused(granted) : undefined,
   );

@@ -9,7 +9,7 @@ import type { Tone } from "../../ui/layout";
 import { Time } from "../../ui/time";
 import { dateText } from "../cluster/findings";
 import { QuotaBar } from "../cluster/member-table";
-import { fullestOf, hasFinding, leaderOf, nameOf } from "../cluster/members";
+import { fullestOf, hasFinding, leaderOf, nameOf, votersWithoutQuorum } from "../cluster/members";
 import { percentText } from "../metrics/units";
 import "./stats.css";
 
@@ -55,13 +55,21 @@ export const clusterStats = (cluster: Cluster, archive: Archive | null): Stat[] 
 type State = Pick<Stat, "value" | "note" | "tone">;
 
 function quorumStat(cluster: Cluster): Stat {
-  const { voters = 0, active: up = 0, needed = 0, may_fail: spare = 0 } = cluster.quorum ?? {};
+  const { voters = 0, active = 0, needed = 0, may_fail: spare = 0 } = cluster.quorum ?? {};
+  const up = votersWithoutQuorum(cluster) ?? active;
   const isLost = hasFinding(cluster, "no-quorum");
   let note = t(voters === 1 ? "singleMember" : "noneMayFail");
+  // Any critical finding sets `spare` to 0, also one that has nothing to do with the quorum.
+  const isInTrouble = cluster.findings?.some((it) => it.severity === "critical");
+  if (isInTrouble && up > needed) note = t("quorumHolds", { needed });
   if (hasFinding(cluster, "unchecked")) note = t("othersUnchecked");
   if (spare > 0) note = t("mayFail", { count: spare });
   if (isLost) note = t("quorumLost", { needed });
-  const tone = isLost ? "bad" : up < voters || spare < voters - needed ? "warn" : "good";
+  const tone = isLost
+    ? "bad"
+    : up < voters || (spare < voters - needed && !isInTrouble)
+      ? "warn"
+      : "good";
   const bar = (
     <div class="votes">
       {Array.from({ length: voters }, (_, at) => (

@@ -8,6 +8,7 @@ import type { Entry } from "../../model/services";
 import { leaseEnd } from "../../server/leases";
 import { Countdown } from "../../ui/controls";
 import { useRead } from "../../ui/hooks";
+import { Tag } from "../../ui/layout";
 import { linkTo } from "../../ui/route";
 import { explain } from "../../ui/status";
 import { clockText } from "../../ui/time";
@@ -16,6 +17,7 @@ import { LeaseLink } from "../leases";
 
 const COLUMNS = [
   "instanceId",
+  "instanceState",
   "address",
   "priority",
   "weight",
@@ -90,20 +92,22 @@ function Cells({ entry, endsAt }: { entry: Entry; endsAt?: number }) {
     return (
       <>
         {link}
+        <td>
+          <Tag tone={status.state === "failing" ? "bad" : "warn"}>{t(`${status.state}State`)}</Tag>
+        </td>
         <td class="name">{record.endpoint}</td>
-        <td colSpan={COLUMNS.length - 2}>
-          <span class={status.state === "failing" ? "tag bad" : "tag warn"}>
-            {t(`${status.state}Since`, {
-              time: clockText(new Date(status.sinceMs).getTime() || 0),
-            })}
-          </span>{" "}
-          {status.reason}
+        <td colSpan={COLUMNS.length - 3}>
+          {t(`${status.state}Since`, { time: clockText(new Date(status.sinceMs).getTime() || 0) })}
+          {status.reason && `: ${status.reason}`}
         </td>
       </>
     );
   return (
     <>
       {link}
+      <td>
+        <Tag tone="good">{t("passingState")}</Tag>
+      </td>
       <td class="name">{record.endpoint}</td>
       <td>{record.priority}</td>
       <td>{record.weight}</td>

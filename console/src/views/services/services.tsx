@@ -9,6 +9,8 @@ import { t } from "../../messages";
 import { type Bytes, show } from "../../model/bytes";
 import { REGISTRATOR, REGISTRIES, type Registry } from "../../model/registries";
 import {
+  contains,
+  countInstances,
   type Dns,
   emptyService,
   inOrder,
@@ -132,7 +134,7 @@ function Panes({ dns, zones, services }: { dns?: Dns; zones?: Zones; services: S
   const listed = useMemo(
     () =>
       services.filter(
-        ({ name, entries }) => name.includes(filter) || entries.some((it) => mentions(it, filter)),
+        ({ name, entries }) => contains(name, filter) || entries.some((it) => mentions(it, filter)),
       ),
     [services, filter],
   );
@@ -141,7 +143,7 @@ function Panes({ dns, zones, services }: { dns?: Dns; zones?: Zones; services: S
       zones?.service(key) ??
       emptyService(key, key, false))
     : listed[0];
-  const instances = services.reduce((sum, service) => sum + service.instances, 0);
+  const instances = useMemo(() => countInstances(services), [services]);
   const detail = useRef<HTMLElement>(null);
   // The keyboard would have to pass all other services on its way to the instances.
   const onChoose = () => requestAnimationFrame(() => detail.current?.focus());
@@ -149,7 +151,7 @@ function Panes({ dns, zones, services }: { dns?: Dns; zones?: Zones; services: S
     <div class={key ? "services shows-service" : "services"}>
       <section class="list" aria-label={t("services")}>
         <search>
-          <ParameterField label={t("serviceFilter")} name="filter" />
+          <ParameterField label={t("serviceFilter")} name="filter" isLive />
         </search>
         <small>{t("serviceTotals", { services: services.length, instances })}</small>
         <VirtualList label={t("services")} items={listed}>
@@ -158,6 +160,7 @@ function Panes({ dns, zones, services }: { dns?: Dns; zones?: Zones; services: S
               <a
                 class="name"
                 href={linkWith({ service: service.key })}
+                title={service.name}
                 aria-current={service === chosen}
                 onClick={onChoose}
               >
@@ -200,7 +203,7 @@ function Panes({ dns, zones, services }: { dns?: Dns; zones?: Zones; services: S
 function OneService({ dns, service, filter }: { dns?: Dns; service: Service; filter: string }) {
   const { name, entries, isAskable } = service;
   const shown = useMemo(
-    () => inOrder(name.includes(filter) ? entries : entries.filter((it) => mentions(it, filter))),
+    () => inOrder(contains(name, filter) ? entries : entries.filter((it) => mentions(it, filter))),
     [entries, filter],
   );
   return (

@@ -2,10 +2,10 @@
 
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
-import { parse } from "../../model/bytes";
+import { ACCESSES, type Access, type Grant } from "../../model/access";
+import { join, parse, slice } from "../../model/bytes";
 import { Refusal } from "../../model/refusal";
 import { below, only } from "../../model/spans";
-import { ACCESSES, type Access, type Grant } from "../../server/accounts";
 import { Check, Field, Select } from "../../ui/controls";
 import { Notice } from "../../ui/layout";
 import { store } from "../../ui/route";
@@ -64,9 +64,17 @@ export function GrantFields() {
   );
 }
 
-/** Reads `GrantFields`. */
-export function grantOf(field: Fields): Grant {
+/** Reads `GrantFields`. Returns `null` while the key is missing. */
+export function grantOf(field: Fields): Grant | null {
   const access = field("access") as Access;
   if (field("all")) return { span: below(store.value.root), access };
-  return { span: (field("prefix") ? below : only)(parse(field("key"))), access };
+  if (!field("key")) return null;
+  const { root } = store.value;
+  const typed = parse(field("key"));
+  const key = typed.startsWith(root) ? typed : join(root, typed);
+
+  // v2 reads a star at the end as a prefix, however the key was meant.
+  if (store.value.name === "v2" && !field("prefix") && key.endsWith("*"))
+    return { span: below(slice(key, 0, -1)), access };
+  return { span: (field("prefix") ? below : only)(key), access };
 }

@@ -2,19 +2,27 @@
 
 import { type IconNode, KeyRound, Plus, Shield, Trash2, Users } from "lucide";
 import { useState } from "preact/hooks";
-import { t } from "../../messages";
-import { showShort } from "../../model/bytes";
-import { below } from "../../model/spans";
+import { type MessageName, t } from "../../messages";
+import {
+  ACCESSES,
+  type Access,
+  type AccountList,
+  type Grant,
+  GUEST,
+  type Role,
+  showName,
+  type User,
+} from "../../model/access";
 import * as changes from "../../server/account-changes";
-import { ACCOUNTS, type Grant, isOneKey, type Role, type User } from "../../server/accounts";
 import { setPassword } from "../../server/passwords";
-import { mayManage, reloadViews } from "../../server/session";
+import { mayManage } from "../../server/session";
 import { Field, Select, Table } from "../../ui/controls";
 import { FormButton, FormDialog, type FormProps } from "../../ui/dialog";
 import { Card } from "../../ui/layout";
 import { Menu } from "../../ui/menu";
 import { store } from "../../ui/route";
 import { notify } from "../../ui/toasts";
+import { commit, effectsOfChange, grantText, type Planned, previewing } from "./effects";
 import {
   type Fields,
   GrantFields,
@@ -26,43 +34,25 @@ import {
 
 const manages = () => mayManage(store.value.name);
 
-/** Applies a change. Its Undo acts on the same store, whichever one is shown by then. */
-async function commit(text: string, change: changes.AccountChange) {
-  const accounts = ACCOUNTS[store.value.name];
-  const before = await accounts.list();
-  await change.apply(accounts, before);
-  const undo = async () => {
-    await change.undo?.(accounts, before).finally(reloadViews);
-    notify(t("accountUndone"));
-  };
-  notify(text, change.undo && undo);
-}
+const setRole = (user: string, role: string, isHeld: boolean): Planned => [
+  changes.setRole(user, role, isHeld),
+  t(isHeld ? "roleGranted" : "roleRevoked", { name: showName(user), role: showName(role) }),
+];
 
-const setRole = (name: string, role: string, isHeld: boolean) =>
-  commit(
-    t(isHeld ? "roleGranted" : "roleRevoked", { name, role }),
-    changes.setRole(name, role, isHeld),
-  );
+const setGrants = ({ name }: Role, grants: Grant[], isHeld: boolean): Planned => [
+  changes.setGrants(name, grants, isHeld),
+  t(isHeld ? "permissionAdded" : "permissionRemoved", {
+    name: showName(name),
+    permission: grants.map(grantText).join(", "),
+  }),
+];
 
-const setGrant = ({ name }: Role, grant: Grant, isHeld: boolean) =>
-  commit(
-    t(isHeld ? "permissionAdded" : "permissionRemoved", { name, permission: grantText(grant) }),
-    changes.setGrant(name, grant, isHeld),
-  );
-
-export function grantText({ span, access }: Grant): string {
-  if (!span.from && !span.until) return `${t("allKeys")} · ${t(access)}`;
-  const from = showShort(span.from);
-  const range =
-    span.until === below(span.from).until ? `${from}*` : `[${from}, ${showShort(span.until)})`;
-  return `${isOneKey(span) ? from : range} · ${t(access)}`;
-}
-
-export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
+export function UserTable({ list }: { list: AccountList }) {
+  const { users, roles } = list;
   const add = async (field: Fields) => {
     const name = field("name");
     const password = field("certificateOnly") ? null : passwordOf(field);
-    await commit(t("accountAdded", { name }), changes.addUser(name, password));
+    await commit([changes.addUser(name, password), t("accountAdded", { name: showName(name) })]);
   };
   const forms = ({ name, roles: held }: User): RowForm[] => {
     const grantable = [...new Set([...roles.map((role) => role.name), "root"])].filter(
@@ -71,8 +61,10 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
     const grant: RowForm = {
       title: t("grantRole"),
       icon: Shield,
-      onSubmit: (field) => setRole(name, field("role"), true),
-      children: <Select label={t("role")} name="role" options={grantable.map((it) => [it, it])} />,
+      ...previewing(list, (field) => setRole(name, field("role"), true)),
+      children: (
+        <Select label={t("role")} name="role" options={grantable.map((it) => [it, showName(it)])} />
+      ),
     };
     return [
       ...(grantable.length > 0 ? [grant] : []),
@@ -81,11 +73,11 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
         icon: KeyRound,
         onSubmit: async (field) => {
           await setPassword(store.value.name, { name, password: passwordOf(field) });
-          notify(t("passwordChanged", { name }));
+          notify(t("passwordChanged", { name: showName(name) }));
         },
         children: <PasswordFields />,
       },
-      deletion(t("deleteUser", { name }), name, changes.deleteUser(name)),
+      deletion(list, "deleteUser", changes.deleteUser, name),
     ];
   };
   const adding = manages() && (
@@ -101,16 +93,16 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
         <Table label={t("users")} columns={[t("name"), t("roles"), t("actions")]}>
           {users.map((user) => (
             <tr key={user.name}>
-              <th scope="row">{user.name}</th>
+              <th scope="row">{showName(user.name)}</th>
               <td>
                 <div class="row">
                   {user.roles.map((role) => (
                     <Removable
                       key={role}
-                      text={role}
-                      label={t("revokeRole", { role })}
+                      text={showName(role)}
+                      label={t("revokeRole", { role: showName(role) })}
                       owner={user.name}
-                      remove={() => setRole(user.name, role, false)}
+                      form={previewing(list, () => setRole(user.name, role, false))}
                     />
                   ))}
                 </div>
@@ -124,17 +116,21 @@ export function UserTable({ users, roles }: { users: User[]; roles: Role[] }) {
   );
 }
 
-export function RoleTable({ roles }: { roles: Role[] }) {
+export function RoleTable({ list }: { list: AccountList }) {
+  const { roles } = list;
   const add = (field: Fields) =>
-    commit(t("accountAdded", { name: field("name") }), changes.addRole(field("name")));
+    commit([changes.addRole(field("name")), t("accountAdded", { name: showName(field("name")) })]);
   const forms = (role: Role): RowForm[] => [
     {
       title: t("addPermission"),
       icon: Plus,
-      onSubmit: (field) => setGrant(role, grantOf(field), true),
+      ...previewing(list, (field) => {
+        const grant = grantOf(field);
+        return grant && setGrants(role, [grant], true);
+      }),
       children: <GrantFields />,
     },
-    deletion(t("deleteRole", { name: role.name }), role.name, changes.deleteRole(role.name)),
+    deletion(list, "deleteRole", changes.deleteRole, role.name),
   ];
   const adding = manages() && (
     <FormButton title={t("addRole")} icon={Plus} onSubmit={add}>
@@ -149,7 +145,7 @@ export function RoleTable({ roles }: { roles: Role[] }) {
         <Table label={t("roles")} columns={[t("name"), t("permissions"), t("actions")]}>
           {roles.map((role) => (
             <tr key={role.name}>
-              <th scope="row">{role.name}</th>
+              <th scope="row">{showName(role.name)}</th>
               <td>
                 <div class="row">
                   {role.grants.length === 0 && role.name !== "root" && (
@@ -161,7 +157,7 @@ export function RoleTable({ roles }: { roles: Role[] }) {
                       text={grantText(it)}
                       label={t("removePermission", { permission: grantText(it) })}
                       owner={role.name}
-                      remove={role.name === "root" ? undefined : () => setGrant(role, it, false)}
+                      form={role.name === "root" ? undefined : removal(list, role, it)}
                     />
                   ))}
                 </div>
@@ -175,14 +171,57 @@ export function RoleTable({ roles }: { roles: Role[] }) {
   );
 }
 
+type Removal = Pick<FormProps, "preview" | "onSubmit" | "children">;
+
+/**
+ * Taking write access from v2's guests can let them in. Unless the user asks for that, the role then
+ * loses its other permissions first.
+ */
+function removal(list: AccountList, role: Role, grant: Grant): Removal {
+  const alone = changes.setGrants(role.name, [grant], false);
+  const mayOpen =
+    role.name === GUEST && effectsOfChange(list, alone).some(({ gains }) => gains.length > 0);
+  const plan = (field: Fields) => {
+    const others = mayOpen && !field("admit") ? role.grants.filter((it) => it !== grant) : [];
+    const access = (field("access") || grant.access) as Access;
+    return setGrants(role, [...others, { ...grant, access }], false);
+  };
+  const children = (
+    <>
+      {grant.access === "READWRITE" && (
+        <Select
+          label={t("access")}
+          name="access"
+          options={ACCESSES.toReversed().map((it) => [it, t(it)])}
+        />
+      )}
+      {mayOpen && (
+        <>
+          <p>{t("guestsKeptOut")}</p>
+          <label class="check">
+            <input type="checkbox" name="admit" />
+            {t("admitGuests")}
+          </label>
+        </>
+      )}
+    </>
+  );
+  return { ...previewing(list, plan), children };
+}
+
 type RowForm = FormProps & { icon: IconNode };
 
-const deletion = (warning: string, name: string, change: changes.AccountChange): RowForm => ({
+const deletion = (
+  list: AccountList,
+  kind: MessageName,
+  changeOf: (name: string) => changes.AccountChange,
+  name: string,
+): RowForm => ({
   title: t("delete"),
   icon: Trash2,
   isDangerous: true,
-  onSubmit: () => commit(t("accountDeleted", { name }), change),
-  children: <p>{warning}</p>,
+  ...previewing(list, () => [changeOf(name), t("accountDeleted", { name: showName(name) })]),
+  children: <p>{t(kind, { name: showName(name) })}</p>,
 });
 
 /** A cell with a menu, of which each item opens a form. */
@@ -201,7 +240,9 @@ function RowActions({ subject, forms }: { subject: string; forms: RowForm[] }) {
       {open && (
         <FormDialog
           {...open}
-          subject={open.isDangerous ? subject : t("forAccount", { name: subject })}
+          subject={
+            open.isDangerous ? showName(subject) : t("forAccount", { name: showName(subject) })
+          }
           onClose={() => setTitle("")}
         />
       )}
@@ -209,33 +250,26 @@ function RowActions({ subject, forms }: { subject: string; forms: RowForm[] }) {
   );
 }
 
-function Removable(props: {
-  text: string;
-  label: string;
-  owner: string;
-  remove?: () => Promise<unknown>;
-}) {
-  const { text, label, owner, remove } = props;
+function Removable(props: { text: string; label: string; owner: string; form?: Removal }) {
+  const { text, label, owner, form } = props;
   const [isAsking, setAsking] = useState(false);
   return (
     <div class="tag">
       {text}
-      {remove && manages() && (
+      {form && manages() && (
         <button type="button" aria-label={label} title={label} onClick={() => setAsking(true)}>
           ×
         </button>
       )}
-      {remove && isAsking && (
+      {form && isAsking && (
         <FormDialog
           title={label}
-          subject={t("forAccount", { name: owner })}
+          subject={t("forAccount", { name: showName(owner) })}
           confirm={t("remove")}
           isDangerous
-          onSubmit={remove}
           onClose={() => setAsking(false)}
-        >
-          <p>{t("removeWarning")}</p>
-        </FormDialog>
+          {...form}
+        />
       )}
     </div>
   );

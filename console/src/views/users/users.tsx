@@ -3,17 +3,20 @@
 import { Shield, ShieldQuestionMark } from "lucide";
 import { useState } from "preact/hooks";
 import { t } from "../../messages";
+import { type Grant, named, showName } from "../../model/access";
 import { parse } from "../../model/bytes";
-import { ACCOUNTS, type Grant, permitted } from "../../server/accounts";
-import { mayManage, refreshSession, rightsIn } from "../../server/session";
+import { permitted } from "../../server/accounts";
+import { mayManage, rightsIn } from "../../server/session";
 import { Field } from "../../ui/controls";
-import { FormButton } from "../../ui/dialog";
-import { useAction, useLoad } from "../../ui/hooks";
+import { useAction } from "../../ui/hooks";
 import { Card, Notice } from "../../ui/layout";
 import { store } from "../../ui/route";
 import { Await, Busy, Problem } from "../../ui/status";
+import { authOffText, grantText } from "./effects";
+import { EnableAuth } from "./enable-auth";
 import { OwnPassword } from "./own-password";
-import { grantText, RoleTable, UserTable } from "./tables";
+import { RoleTable, UserTable } from "./tables";
+import { useAccounts } from "./use-accounts";
 
 export function Users() {
   const { name } = store.value;
@@ -45,27 +48,19 @@ export function Users() {
 
 function Accounts() {
   const { name } = store.value;
-  const loaded = useLoad(() => ACCOUNTS[name].list(), []);
+  const loaded = useAccounts();
   return (
     <Await loaded={loaded} busy="loadingUsers" needsLeader>
-      {({ users, roles }) => (
+      {(list) => (
         <>
           {!rightsIn(name).isAuthOn && (
             <Notice tone="warn">
-              <span>{t("authOff")}</span>
-              {mayManage(name) && users.some((user) => user.name === "root") && (
-                <FormButton
-                  title={t("enableAuth")}
-                  isDangerous
-                  onSubmit={() => ACCOUNTS[name].enable().then(refreshSession)}
-                >
-                  <p>{t("enableAuthWarning")}</p>
-                </FormButton>
-              )}
+              <span>{authOffText()}</span>
+              {mayManage(name) && named(list.users, "root") && <EnableAuth list={list} />}
             </Notice>
           )}
-          <UserTable users={users} roles={roles} />
-          <RoleTable roles={roles} />
+          <UserTable list={list} />
+          <RoleTable list={list} />
         </>
       )}
     </Await>
@@ -91,7 +86,11 @@ function Question({ user, isRoot }: { user: string; isRoot: boolean }) {
     roles: string[],
     yes: "mayRead" | "mayWrite",
     no: "mayNotRead" | "mayNotWrite",
-  ) => t(roles.length > 0 ? yes : no, { user: answer?.user ?? "", roles: roles.join(", ") });
+  ) =>
+    t(roles.length > 0 ? yes : no, {
+      user: showName(answer?.user ?? ""),
+      roles: roles.map(showName).join(", "),
+    });
   return (
     <Card title={t("mayQuestion")} icon={ShieldQuestionMark}>
       <form class="row bottom" onSubmit={submit} onInput={() => setAnswer(null)}>
