@@ -89,6 +89,7 @@ impl Engine {
             self.sample.borrow_mut().fail(&"the warm-up has used all keys");
         }
         self.advance(self.window.end);
+        self.end_window();
     }
 
     /// Waits until all senders have ended, or one has failed.
@@ -108,6 +109,7 @@ impl Engine {
             Ok(())
         };
         tokio::try_join!(clock, senders)?;
+        self.end_window();
         let mut sample = self.sample.take();
         sample.metrics.extend(self.latencies.borrow().metrics());
         Ok(sample)
@@ -115,19 +117,24 @@ impl Engine {
 
     /// Starts or ends the window if its time has come.
     fn advance(&self, now: Instant) {
-        let mut phase = self.phase.borrow_mut();
-        if matches!(*phase, Phase::WarmUp) && now >= self.window.start {
+        if matches!(*self.phase.borrow(), Phase::WarmUp) && now >= self.window.start {
             self.count.set(0);
             self.latencies.take();
-            *phase = Phase::Window(Usage::read(&self.pids));
+            self.phase.replace(Phase::Window(Usage::read(&self.pids)));
         }
-        if now >= self.window.end
-            && let Phase::Window(usage) = std::mem::replace(&mut *phase, Phase::Over)
-        {
-            match usage.and_then(|usage| usage.until_now(self.count.get())) {
-                Ok(metrics) => self.sample.borrow_mut().metrics = metrics,
-                Err(error) => self.sample.borrow_mut().fail(&error),
-            }
+
+        // A window without any result has no cost per request, so it lasts until the first one.
+        let has_result = self.count.get() > 0 || self.sample.borrow().failed > 0;
+        if now >= self.window.end && has_result {
+            self.end_window();
+        }
+    }
+
+    fn end_window(&self) {
+        let Phase::Window(usage) = self.phase.replace(Phase::Over) else { return };
+        match usage.and_then(|usage| usage.until_now(self.count.get())) {
+            Ok(metrics) => self.sample.borrow_mut().metrics = metrics,
+            Err(error) => self.sample.borrow_mut().fail(&error),
         }
     }
 }
@@ -161,9 +168,8 @@ mod tests {
         assert_eq!(received, [Some(began), Some(began + second), None]);
     }
 
-    #[tokio::test]
-    async fn warm_up_failures_and_late_latencies_are_recorded_without_adding_throughput() {
-        let engine = Engine::start(&Job {
+    fn with_empty_window() -> Rc<Engine> {
+        Engine::start(&Job {
             load: Load::new(Kind::Put, 1, 1),
             endpoints: Vec::new(),
             pids: Vec::new(),
@@ -171,7 +177,22 @@ mod tests {
             warm_up: Duration::ZERO,
             window: Duration::ZERO,
             interval: None,
-        });
+        })
+    }
+
+    #[tokio::test]
+    async fn a_window_lasts_until_the_first_response() {
+        let engine = with_empty_window();
+        let due = engine.next().await.expect("a first request");
+        engine.received(due, 1);
+        assert_eq!(engine.next().await, None);
+        let sample = engine.finish(JoinSet::new()).await.unwrap();
+        assert!(sample.metrics.contains_key(&Metric::ServerCpuUs));
+    }
+
+    #[tokio::test]
+    async fn warm_up_failures_and_late_latencies_are_recorded_without_adding_throughput() {
+        let engine = with_empty_window();
         let ago = |seconds| Instant::now() - Duration::from_secs(seconds);
         engine.received(ago(500), 1);
         for _ in 0..2 {
