@@ -73,15 +73,14 @@ export const deleteRole = (name: string): AccountChange => ({
       ? { ...list, roles: list.roles.filter((it) => it.name !== name) }
       : list,
   apply: (accounts) => accounts.deleteRole(name),
-  undone: (before, now) => withRole(now, { name, grants: grantsOf(before, name) }),
+  undone: (before, now) =>
+    isRecreated(name, before, now) ? now : withRole(now, { name, grants: grantsOf(before, name) }),
   async undo(accounts, before) {
-    const wanted = grantsOf(before, name);
-    const existing = named((await accounts.list()).roles, name);
-    if (!existing) await accounts.addRole(name);
+    const [wanted, now] = [grantsOf(before, name), await accounts.list()];
 
     // The former users must not receive the permissions of someone else's new role.
-    const isWanted = (it: Grant) => accessOf(onSpan(wanted, it.span))?.includes(it.access);
-    if (!(existing?.grants ?? []).every(isWanted)) throw new Refusal("roleRecreated", { name });
+    if (isRecreated(name, before, now)) throw new Refusal("roleRecreated", { name });
+    if (!named(now.roles, name)) await accounts.addRole(name);
 
     // Writing comes first, because v2's guests are kept out while their role may write all keys.
     const writesFirst = wanted.toSorted(
@@ -98,6 +97,12 @@ export const deleteRole = (name: string): AccountChange => ({
     }
   },
 });
+
+/** Whether a role has a permission that the earlier role of that name did not have. */
+const isRecreated = (role: string, before: AccountList, now: AccountList): boolean =>
+  grantsOf(now, role).some(
+    (it) => !accessOf(onSpan(grantsOf(before, role), it.span))?.includes(it.access),
+  );
 
 /** Grants a role to a user, or revokes it. */
 export const setRole = (user: string, role: string, isHeld: boolean): AccountChange => ({
