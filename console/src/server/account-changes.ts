@@ -73,6 +73,7 @@ export const deleteRole = (name: string): AccountChange => ({
       ? { ...list, roles: list.roles.filter((it) => it.name !== name) }
       : list,
   apply: (accounts) => accounts.deleteRole(name),
+  // If somebody has recreated the role, `undo` refuses, so the accounts stay as they are now.
   undone: (before, now) =>
     isRecreated(name, before, now) ? now : withRole(now, { name, grants: grantsOf(before, name) }),
   async undo(accounts, before) {

@@ -123,13 +123,15 @@ impl Engine {
             self.phase.replace(Phase::Window(Usage::read(&self.pids)));
         }
 
-        // A window without any result has no cost per request, so it lasts until the first one.
+        // The servers' usage is divided by the number of responses. So keep the window open past
+        // its end until a request has succeeded or failed.
         let has_result = self.count.get() > 0 || self.sample.borrow().failed > 0;
         if now >= self.window.end && has_result {
             self.end_window();
         }
     }
 
+    /// Stores what the servers have used during the window. Later calls do nothing.
     fn end_window(&self) {
         let Phase::Window(usage) = self.phase.replace(Phase::Over) else { return };
         match usage.and_then(|usage| usage.until_now(self.count.get())) {
