@@ -7,6 +7,7 @@
 //!             headers or accepts no data for [`limits::IO_TIMEOUT`] is closed.
 //! Source:     internals/peer-protocol.md.
 
+mod body;
 mod raft;
 mod reply;
 mod requests;

@@ -10,8 +10,9 @@ use proto::history::Claim;
 use proto::raftpb::{Message, MessageType};
 use types::NodeId;
 
-use super::reply::{self, Reply};
-use super::requests::{closing, read_body, with_cluster_id};
+use super::body::read_body;
+use super::reply::{self, Reply, closing};
+use super::requests::with_cluster_id;
 use crate::api::{Options, StepError};
 use crate::headers;
 use crate::limits;

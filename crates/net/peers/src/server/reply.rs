@@ -40,6 +40,13 @@ pub(crate) fn json_error(status: StatusCode, text: &str) -> Reply {
     bytes(status, "application/json", Bytes::from(body))
 }
 
+/// Marks the connection to be closed after this response.
+pub(crate) fn closing(mut reply: Reply) -> Reply {
+    let close = HeaderValue::from_static("close");
+    reply.headers_mut().insert(header::CONNECTION, close);
+    reply
+}
+
 pub(crate) fn not_found() -> Reply {
     error(StatusCode::NOT_FOUND, "404 page not found")
 }

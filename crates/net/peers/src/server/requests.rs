@@ -1,15 +1,15 @@
-//! The table of paths, the handlers of simple requests, and functions to read request bodies.
+//! The table of paths, and the handlers of simple requests.
 //!
 //! Source: internals/peer-protocol.md.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::BodyExt;
+use http::{Method, Request, Response, StatusCode};
 use httpserver::WebPages;
 use hyper::body::Incoming;
 
+use super::body::{BodyError, read_body};
 use super::reply::{self, Reply};
 use super::{raft, snapshot};
 use crate::api::PeerRequest;
@@ -117,53 +117,6 @@ async fn extra(
             reply
         }
     }
-}
-
-/// Why a body was not read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BodyError {
-    TooLarge,
-    /// The connection broke, or no data arrived in time.
-    Broken,
-}
-
-/// Reads a whole body. Memory is allocated only for bytes that have arrived.
-pub(crate) async fn read_body(mut body: Incoming, limit: usize) -> Result<Bytes, BodyError> {
-    let read = async {
-        let mut read = Vec::new();
-        while let Some(data) = next_data(&mut body).await? {
-            if read.len() + data.len() > limit {
-                return Err(BodyError::TooLarge);
-            }
-            read.extend_from_slice(&data);
-        }
-        Ok(Bytes::from(read))
-    };
-    let timeout = limits::REQUEST_READ_TIMEOUT;
-    tokio::time::timeout(timeout, read).await.unwrap_or(Err(BodyError::Broken))
-}
-
-/// Returns the next chunk of a body; `None` at its regular end.
-pub(crate) async fn next_data(body: &mut Incoming) -> Result<Option<Bytes>, BodyError> {
-    loop {
-        let frame = tokio::time::timeout(limits::IO_TIMEOUT, body.frame()).await;
-        match frame.map_err(|_elapsed| BodyError::Broken)? {
-            None => return Ok(None),
-            Some(Err(_broken)) => return Err(BodyError::Broken),
-            Some(Ok(frame)) => {
-                if let Ok(data) = frame.into_data() {
-                    return Ok(Some(data));
-                }
-            }
-        }
-    }
-}
-
-/// Marks the connection to be closed after this response.
-pub(crate) fn closing(mut reply: Reply) -> Reply {
-    let close = HeaderValue::from_static("close");
-    reply.headers_mut().insert(http::header::CONNECTION, close);
-    reply
 }
 
 fn rfc3339(since_epoch: Duration) -> String {

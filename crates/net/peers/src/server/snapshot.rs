@@ -18,9 +18,10 @@ use hyper::body::Incoming;
 use proto::raftpb::{DecodeError, Message, MessageType};
 use types::NodeId;
 
+use super::body::next_data;
 use super::raft::{error_processing, incompatible, refused, remember_sender};
-use super::reply::{self, Reply};
-use super::requests::{closing, next_data, with_cluster_id};
+use super::reply::{self, Reply, closing};
+use super::requests::with_cluster_id;
 use crate::api::{SnapshotSink, SnapshotWriter};
 use crate::limits;
 use crate::message_codec::{StreamError, take_u64};
