@@ -6,7 +6,7 @@
 //! Never:      resolves names; normalizes more than the scheme, because member IDs are derived from
 //!             the text.
 //! Invariants: the text of an [`EndpointUrl`] parses to the same URL.
-//! Source:     Go's package `net/url`; docs/decisions/0054-addresses-and-names.md.
+//! Source:     Go's package `net/url`; docs/internals/differences.md.
 
 mod endpoint;
 mod parts;

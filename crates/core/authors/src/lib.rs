@@ -4,7 +4,7 @@
 //! Uses:       `proto::stamp`; `mvcc` for the changes of keys.
 //! Never:      I/O or a clock; changes a time that it was given.
 //! Invariants: a missing or malformed row only makes authors unknown.
-//! Source:     docs/format/authors.md; docs/decisions/0068-authors.md.
+//! Source:     docs/format/authors.md.
 
 mod block;
 mod log;

@@ -5,7 +5,7 @@
 //! Never:      the wire format of raft-rs; a configuration change in any encoding but etcd's,
 //!             except in a proposal inside raft-rs.
 //! Invariants: `Entry.context` is empty outside of raft-rs; fields 13 to 16 of a message are
-//!             dropped, except the term of the commit index in vote messages (decision 0031).
+//!             dropped, except the term of the commit index in vote messages (decision 0025).
 //! Source:     internals/raft-library.md 1, internals/peer-protocol.md.
 
 use bytes::{Buf, Bytes};

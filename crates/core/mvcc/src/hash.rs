@@ -31,9 +31,9 @@ pub struct HashReply {
     /// The revision up to which rows are included.
     pub hash_revision: Revision,
     /// Whether a healthy member that runs Go etcd may compute a different hash from the same
-    /// history (decision 0007). This happens if the store was compacted and no key exists at the
-    /// hashed revision: Go then includes old rows that it has not deleted yet. etch members always
-    /// agree with each other.
+    /// history (docs/internals/peer-protocol.md). This happens if the store was compacted and no
+    /// key exists at the hashed revision: Go then includes old rows that it has not deleted yet.
+    /// etch members always agree with each other.
     pub may_be_ambiguous: bool,
 }
 

@@ -20,7 +20,7 @@ pub fn is_enabled(content: &str) -> bool {
 
 /// The path of the user or role `name` in `directory`, or `None` if the name is not allowed. Go's
 /// etcd joins any name to the path, so that `x/../root` means `root`, and an empty name means the
-/// directory itself. Such names are refused here (decision 0030).
+/// directory itself. Such names are refused here (docs/internals/differences.md).
 #[must_use]
 pub fn entry(directory: &str, name: &str) -> Option<String> {
     let is_name = !matches!(name, "" | "." | "..") && !name.contains('/');

@@ -5,7 +5,7 @@
 //! Uses:       `node`.
 //! Never:      reads events; the caller passes them without a gap.
 //! Invariants: the removed paths are the same as if the skipped log entries had been applied.
-//! Source:     docs/decisions/0014-v2-watchers-and-snapshots.md.
+//! Source:     docs/decisions/0032-v2-history-in-rows.md.
 
 use std::sync::Arc;
 

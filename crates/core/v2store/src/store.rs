@@ -227,7 +227,7 @@ impl Store {
 
         // A SYNC entry removes every node that has expired by its time, and all other writes wait
         // meanwhile. The entry has no field for a count, so the only way to limit its work is to
-        // give it an earlier time (decision 0015).
+        // give it an earlier time (decision 0032).
         let exceeds_batch = self.deadlines.len() > max;
         Some(if exceeds_batch { batch_end.min(now_unix_ns) } else { now_unix_ns })
     }

@@ -4,7 +4,7 @@
 //! Uses:       the system's resolver for addresses; `hickory-resolver` for other records.
 //! Never:      caches an answer; speaks TLS or HTTP; opens unix sockets.
 //! Invariants: a name or address that does not respond does not use up the others' timeouts.
-//! Source:     docs/decisions/0054-addresses-and-names.md.
+//! Source:     docs/internals/differences.md.
 
 mod address;
 mod dial;

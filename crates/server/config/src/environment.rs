@@ -13,9 +13,9 @@ pub(crate) const NOT_SETTINGS: [&str; 3] = ["ETCD_VERSION", "ETCD_UNSUPPORTED_AR
 ///
 /// # Errors
 /// A variable is set and its flag is given too, even with an empty value (as in 3.4.23 and 3.5.1),
-/// unless both have the same value (decision 0037). Or a value cannot be parsed. As in etcd, the
-/// first kind of error takes precedence, and of several errors of the second kind the last one is
-/// returned.
+/// unless both have the same value (docs/internals/differences.md). Or a value cannot be parsed. As
+/// in etcd, the first kind of error takes precedence, and of several errors of the second kind the
+/// last one is returned.
 pub(crate) fn read(
     variables: &[(String, String)],
     on_command_line: &BTreeMap<&'static str, &str>,

@@ -11,7 +11,7 @@
 //!             index reported to the client, the searched history and the events that follow.
 //!             Closing a connection removes its watcher. A watcher that may have missed an event is
 //!             disconnected, never left waiting.
-//! Source:     etcd 3.4's v2 API; docs/decisions/0014-v2-watchers-and-snapshots.md.
+//! Source:     etcd 3.4's v2 API; docs/decisions/0032-v2-history-in-rows.md.
 
 pub mod changes;
 pub mod history;
@@ -385,7 +385,7 @@ impl V2Watchers {
 
         // Some skipped events were not delivered, so a watcher might wait forever for a change that
         // has already happened. A disconnected client watches again, and gets either the event or
-        // v2 error 401, which says that the event is no longer in the history (decision 0014).
+        // v2 error 401, which says that the event is no longer in the history (decision 0032).
         self.cut_waiting(now);
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! Uses:       the descriptors of `proto`.
 //! Never:      handles a call, or depends on a crate that does.
 //! Invariants: every method in the `.proto` files has a row in the table.
-//! Source:     etcd's v3 API; docs/decisions/0044-one-table-of-methods.md.
+//! Source:     etcd's v3 API; ARCHITECTURE.md.
 
 #[macro_use]
 mod table;

@@ -130,7 +130,7 @@ impl Forwarder {
             self.endpoints.failed(endpoint);
             // etcd's proxy repeats writes that may already have been executed. Then a second POST
             // would create a second key, and a second compare-and-swap would fail. The client must
-            // be told instead (decision 0033).
+            // be told instead (docs/internals/differences.md).
             if matches!(failure, SendError::NoResponse(_)) && !request.method().is_safe() {
                 break;
             }

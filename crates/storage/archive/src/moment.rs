@@ -9,7 +9,7 @@
 //! A *stamp* is the time that the proposing member put into an entry. A *span* is a
 //! [`RestorableRange`]. A *mark* records up to which time the archive is known to be complete.
 //!
-//! Source:     docs/decisions/0068-authors.md.
+//! Source:     docs/format/authors.md.
 
 use std::ops::{ControlFlow, Range};
 

@@ -16,7 +16,7 @@
 //! Invariants: every step is at most one ordinary commit, so after a crash the data is intact and
 //!             only the defragmentation must start again. Every stage ends, however much is
 //!             written meanwhile.
-//! Source:     docs/format/bolt.md 9; decision 0056.
+//! Source:     docs/format/bolt.md 9.
 
 use std::ops::Range;
 

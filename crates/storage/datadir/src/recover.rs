@@ -9,7 +9,7 @@
 //! Never:      changes a source. The database of each source directory is locked, so that its
 //!             member cannot start meanwhile. (The fallback of [`Found::salvage`] takes no lock.)
 //! Invariants: those of the module `staging`: a server never starts from an incomplete directory.
-//! Source:     raft thesis 3.6.1 (which of two logs is more up to date); decision 0043.
+//! Source:     raft thesis 3.6.1 (which of two logs is more up to date); decision 0035.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -12,7 +12,7 @@
 //! Owns:       the new data directory.
 //! Never:      reads the saved database twice to check it: the checksum is computed while copying.
 //! Invariants: those of the module `staging`: a server never starts from an incomplete directory.
-//! Source:     internals/disk-formats.md; decision 0043.
+//! Source:     internals/disk-formats.md; decision 0035.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
@@ -179,7 +179,7 @@ fn make_member(
 
     // Clients may have seen revisions of the old cluster that are later than the snapshot. Raising
     // the revision keeps the new cluster from using those revision numbers again for other contents
-    // (decision 0043).
+    // (decision 0035).
     let (raised, mut changes) = match options.raise_by {
         0 => (revision, Vec::new()),
         by => rows.raise(by, options.unix_ms)?,

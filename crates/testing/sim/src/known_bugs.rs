@@ -53,16 +53,16 @@ pub const ALL: &[KnownBug] = &[
     KnownBug(Bug::FailedSegmentSkipped, "made up", "failing store", "archived entries"),
     KnownBug(Bug::UnconfirmedMark, "made up", "partition or stall", "archived times"),
     KnownBug(Bug::ExpiryTrustsUnfinishedBase, "made up", "failing store or crash", "archive retention"),
-    KnownBug(Bug::UncheckedChain, "etch 0.3", "lost object or swapped store", "archived entries"),
-    KnownBug(Bug::RetentionByWallClock, "etch 0.3", "clock jump", "archive retention"),
-    KnownBug(Bug::NewestHistoryWins, "etch 0.3", "second cluster", "archive histories"),
+    KnownBug(Bug::UncheckedChain, "etch", "lost object or swapped store", "archived entries"),
+    KnownBug(Bug::RetentionByWallClock, "etch", "clock jump", "archive retention"),
+    KnownBug(Bug::NewestHistoryWins, "etch", "second cluster", "archive histories"),
     KnownBug(Bug::BootstrapWithoutAll, "made up", "lost volumes, partition", "one cluster"),
     KnownBug(Bug::ReusedMemberId, "made up", "lost volume", "persistence of the term"),
     KnownBug(Bug::LiveMemberReplaced, "made up", "duplicate name", "replacement"),
     KnownBug(Bug::CopyTrusted, "etch", "copied volumes", "original unharmed"),
     KnownBug(Bug::OldVolumeTrusted, "etch", "old volumes", "one history"),
-    KnownBug(Bug::MarkIgnored, "etch 0.6", "second bootstrap", "one history"),
-    KnownBug(Bug::MarkNeverAdded, "etch 0.6", "second bootstrap", "majority serves"),
+    KnownBug(Bug::MarkIgnored, "etch", "second bootstrap", "one history"),
+    KnownBug(Bug::MarkNeverAdded, "etch", "second bootstrap", "majority serves"),
 ];
 
 impl KnownBug {

@@ -4,7 +4,7 @@
 //! Uses:       `discovery` to keep the entries, `gotemplate` for `-tags`, `etch-client` for `-cleanup`.
 //! Never:      changes a container; runs a container's text as a template; reads the command line.
 //! Invariants: every key is under the root of the backend, whatever a container calls itself.
-//! Source:     discovery.md; decision 0061.
+//! Source:     discovery.md; decision 0073.
 //!
 //! Reading order: `container` and `event` (what an engine says), `variables`, `naming`, `checks` and
 //! `backend` (from a container to its entries), `tracker` (when it is registered); then the shell:

@@ -1,7 +1,7 @@
 //! Go's template language, with the functions of confd, consul-template and registrator.
 //!
 //! Owns:       nothing; a parsed template never changes.
-//! Uses:       `gotmpl` to parse (decision 0062); `gonet` for the functions that ask DNS.
+//! Uses:       `gotmpl` to parse (decision 0063); `gonet` for the functions that ask DNS.
 //! Never:      talks to etcd; writes a file; starts a process.
 //! Invariants: every error names a line and a column; strings are bytes, and need not be UTF-8;
 //!             parsing and rendering stay within `limits` and within a stack of 2 MB.

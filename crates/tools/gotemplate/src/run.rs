@@ -1,7 +1,7 @@
 //! Walks the tree of a template and writes its output.
 //!
 //! `gotmpl`'s executor does not support error positions, structs, methods or non-UTF-8 strings
-//! (decision 0062).
+//! (decision 0063).
 
 mod pipeline;
 

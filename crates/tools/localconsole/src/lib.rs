@@ -4,7 +4,7 @@
 //! Uses:       `consolepage` for the page; `methods` for its JSON; `etch-client` for all requests.
 //! Never:      gives credentials to the browser, or takes any from it; reads a range without a limit.
 //! Invariants: a request without the token is rejected before its body is read.
-//! Source:     docs/decisions/0075-console-access.md.
+//! Source:     docs/decisions/0049-console.md.
 
 mod server;
 

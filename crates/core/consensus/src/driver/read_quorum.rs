@@ -9,7 +9,7 @@
 //! Owns:       the unconfirmed requests; the last round that each member has responded to.
 //! Invariants: a read index is used only if a quorum was in the leader's term, or an earlier one,
 //!             after the read began; no round number is used twice in a term.
-//! Source:     raft thesis 6.4; docs/decisions/0065.
+//! Source:     raft thesis 6.4; docs/decisions/0064.
 
 use super::*;
 

@@ -7,7 +7,7 @@
 //! Invariants: a removed leader sends messages only in the term that it led, and only until a new
 //!             leader is known; the commit index sent to a member never exceeds what that member
 //!             has acknowledged; each proposal is forwarded at most once.
-//! Source:     raft thesis 4.2.2 and 4.2.3; docs/decisions/0031.
+//! Source:     raft thesis 4.2.2 and 4.2.3; docs/decisions/0025.
 
 use super::*;
 use proto::raftpb::MessageType;

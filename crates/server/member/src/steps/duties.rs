@@ -5,7 +5,7 @@
 //!             while it is off or only waits for a state change. Each duty returns its next
 //!             deadline given the current state, and all run again within [`REVIEW_INTERVAL`] of a
 //!             change.
-//! Source:     docs/decisions/0058-background-work-in-steps.md.
+//! Source:     docs/decisions/0046-one-member-two-drivers.md.
 
 mod auto_compaction;
 mod auto_promotion;

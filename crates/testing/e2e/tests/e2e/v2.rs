@@ -1,6 +1,6 @@
 //! The v2 API, its proxy, and the migration of its keys to v3.
 //!
-//! Source:     etcd 3.4's v2 API; docs/decisions/0014, 0015, 0032.
+//! Source:     etcd 3.4's v2 API; docs/decisions/0032.
 
 mod auth_replication;
 #[cfg(feature = "slow")]

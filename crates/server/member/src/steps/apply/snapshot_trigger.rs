@@ -92,7 +92,7 @@ impl SnapshotTrigger {
 /// Whether the log has grown enough since the last snapshot to justify writing the whole v2 tree
 /// again. A small tree is always worth writing. A large tree is written once the log is as large as
 /// the tree, or after [`limits::SNAP_DELAY_MAX`] intervals of `--snapshot-count` entries. `times`
-/// is the number of such intervals since the last snapshot (decision 0038).
+/// is the number of such intervals since the last snapshot (decision 0066).
 fn is_worth_it(snap_bytes: u64, log_bytes: u64, times: u64) -> bool {
     snap_bytes <= limits::SNAP_LIGHT_BYTES
         || log_bytes >= snap_bytes

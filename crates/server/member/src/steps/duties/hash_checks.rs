@@ -295,8 +295,8 @@ impl Hashes {
             }
 
             // If no key exists at the hashed revision, a healthy member that runs Go's etcd may
-            // compute a different hash from the same history (decision 0007). A mismatch would then
-            // prove nothing.
+            // compute a different hash from the same history (docs/internals/peer-protocol.md). A
+            // mismatch would then prove nothing.
             if theirs.may_be_ambiguous && own.may_be_ambiguous {
                 return None;
             }

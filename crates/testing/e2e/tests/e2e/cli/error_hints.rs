@@ -1,7 +1,7 @@
 //! Makes typical user errors, and checks that each gets Go's message and exit code, plus a hint
 //! with the cause or the fix.
 //!
-//! Source:     decision 0055.
+//! Source:     decision 0085.
 
 use e2e::etcd::{client_url, peer_url};
 use e2e::{Addresses, Cluster, Etcd, Exit, Program, Shell, TIMEOUT, TempDir, metrics};

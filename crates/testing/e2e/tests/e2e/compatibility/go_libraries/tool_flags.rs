@@ -73,7 +73,7 @@ fn difference(go: &Value, ours: Option<&Row>) -> Option<String> {
 const EXCEPTIONS: &[(&str, &str)] = &[
     (
         "etcdutl snapshot restore --bump-revision",
-        "watchers must notice a restore; see decision 0043",
+        "watchers must notice a restore; see decision 0035",
     ),
     (
         "etcdutl snapshot restore --initial-memory-map-size",

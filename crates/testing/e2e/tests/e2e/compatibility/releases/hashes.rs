@@ -1,5 +1,5 @@
-//! Corruption checks raise no false alarm where Go hashes differently (decision
-//! 0007).
+//! Corruption checks raise no false alarm where Go hashes differently
+//! (docs/internals/peer-protocol.md).
 
 use e2e::membership::move_leader;
 use e2e::{Cluster, Program, TIMEOUT, eventually};
