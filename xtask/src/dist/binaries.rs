@@ -95,6 +95,11 @@ impl Binaries {
         self.headers.matches("] .dep-v0 ").count() == BINARIES.len()
     }
 
+    /// Whether each binary has its symbol table, which holds the names of its functions.
+    pub(super) fn have_symbols(&self) -> bool {
+        self.headers.matches("] .symtab ").count() == BINARIES.len()
+    }
+
     /// Copies the binaries into `directory`.
     pub(super) fn install(&self, directory: &Path) -> Result<()> {
         for name in BINARIES {

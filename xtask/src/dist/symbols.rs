@@ -3,13 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::{BINARIES, Binaries, VERSION, build, create_parent, formats, output};
 
 /// Writes stripped copies of `binaries` below `staging`. Returns them, and the path of a tarball
 /// with their symbols.
 pub(super) fn split(binaries: &Binaries, staging: &Path) -> Result<(Binaries, PathBuf)> {
+    // `objcopy` accepts a stripped binary, and writes a file without symbols for it.
+    ensure!(
+        binaries.have_symbols(),
+        "the binaries in {} are stripped; build them with their symbols",
+        binaries.directory.display()
+    );
+
     let name = format!("etch-{VERSION}-symbols-{}", binaries.target);
     let stripped = staging.join("stripped").join(binaries.target.to_string());
 
