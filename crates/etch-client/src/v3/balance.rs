@@ -1,6 +1,6 @@
 //! Chooses the member for each request: round-robin, with recently failed members last.
 //!
-//! Source:     Go's client also lets its endpoints take turns.
+//! Source:     Go's client, which also uses its endpoints round-robin.
 
 mod liveness;
 mod pool;
@@ -38,8 +38,9 @@ const NEVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 const STREAM_WINDOW_MAX_BYTES: u32 = 1 << 20;
 /// The largest window that HTTP/2 allows.
 const WINDOW_MAX_BYTES: u32 = u32::MAX >> 1;
-/// Further streams get another connection. This many cannot exhaust the largest window, even though
-/// the HTTP/2 library charges each small frame 256 bytes against half of it.
+/// The most streams on one connection of the stream pool. Unread streams must not exhaust the
+/// connection's window. This many cannot, even though the HTTP/2 library charges each small frame
+/// 256 bytes against half of that window.
 const CONNECTION_STREAMS_MAX: usize = 64;
 
 /// A member and the connections to it.
@@ -80,8 +81,10 @@ impl Member {
     /// Returns room for a stream that may stay open and unread without delaying anything else.
     pub async fn stream_slot(&self) -> StreamSlot {
         let first_stream = self.stream_limit.learn(self.dial_timeout).await;
+
         let streams_max = self.stream_limit.get().min(CONNECTION_STREAMS_MAX);
-        let mut slot = self.stream_pool.take(streams_max, None, |it| self.connect_for_streams(it));
+        let connect = |activity| self.connect_for_streams(activity);
+        let mut slot = self.stream_pool.take(streams_max, None, connect);
         slot.first_stream = first_stream;
         slot
     }
@@ -98,11 +101,11 @@ impl Member {
         slot
     }
 
-    /// Returns room for renewals on a connection of their own. For one that is stuck on an older
-    /// connection, pass the time at which it was sent as `newer_than`.
+    /// Returns room on a connection that carries only renewals. To avoid the connection on which a
+    /// renewal is stuck, pass the time at which that renewal was sent as `newer_than`.
     pub(super) fn pooled_renewal_slot(&self, newer_than: Option<Instant>) -> StreamSlot {
-        self.renewal_pool
-            .take(self.stream_limit.get(), newer_than, |it| self.connect_for_streams(it))
+        let connect = |activity| self.connect_for_streams(activity);
+        self.renewal_pool.take(self.stream_limit.get(), newer_than, connect)
     }
 
     /// The number of open watches, snapshots and searches.
@@ -114,9 +117,9 @@ impl Member {
         (self.new_channel)(WINDOW_MAX_BYTES, activity)
     }
 
-    fn is_resting(&self) -> bool {
+    fn has_failed_recently(&self) -> bool {
         let failed_at = *self.failed_at.lock().unwrap_or_else(PoisonError::into_inner);
-        failed_at.is_some_and(|at| at.elapsed() < FAILURE_BACKOFF)
+        failed_at.is_some_and(|time| time.elapsed() < FAILURE_BACKOFF)
     }
 }
 
@@ -136,6 +139,7 @@ impl Members {
         if config.endpoints.is_empty() {
             return Err(Error::NoEndpoints);
         }
+
         let dialer = Arc::new(Dialer {
             timeout: config.dial_timeout,
             http_proxy: config.http_proxy.clone(),
@@ -161,11 +165,14 @@ impl Members {
         if self.all.is_empty() {
             return Vec::new();
         }
+
         let first = self.next.fetch_add(1, Ordering::Relaxed) % self.all.len();
-        let (behind, from) = self.all.split_at(first);
-        let turn = from.iter().chain(behind);
-        let (resting, ready): (Vec<_>, Vec<_>) = turn.cloned().partition(|it| it.is_resting());
-        [ready, resting].concat()
+        let (before_first, from_first) = self.all.split_at(first);
+        let rotated = from_first.iter().chain(before_first);
+
+        let (failed, healthy): (Vec<_>, Vec<_>) =
+            rotated.cloned().partition(|member| member.has_failed_recently());
+        [healthy, failed].concat()
     }
 
     pub(super) fn all(&self) -> &[Arc<Member>] {
@@ -183,17 +190,20 @@ pub(super) fn url(name: &str, is_tls_default: bool) -> String {
     }
 }
 
+/// Creates the member for one endpoint, without connecting to it.
 fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Member>, Error> {
     let is_tls_default = config.is_tls_default || dialer.tls.is_configured();
     let endpoint = Endpoint::parse(&url(name, is_tls_default))?;
     dialer.check(std::slice::from_ref(&endpoint)).map_err(Error::Tls)?;
     let invalid = || crate::EndpointError::Host(name.to_owned());
     let uri = endpoint.uri("/").map_err(|_| invalid())?;
+
     // tonic always sees an http URL. TLS is added by the dialer, which v2 shares, so that both APIs
     // trust the same servers.
     let origin =
         Uri::builder().scheme("http").authority(endpoint.host_header()).path_and_query("/");
     let origin = origin.build().map_err(|_| invalid())?;
+
     let pings = Pings {
         interval: config.keep_alive_time.clamp(KEEP_ALIVE_TIME_MIN, NEVER),
         timeout: config.keep_alive_timeout.min(NEVER),
@@ -208,12 +218,22 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
         .http2_max_local_error_reset_streams(None)
         .user_agent(concat!("etch/", env!("CARGO_PKG_VERSION")))
         .map_err(|_| invalid())?;
+
+    // All connections to the member report to the same stream limit. tonic calls `connect` again
+    // for each reconnect.
     let stream_limit = Arc::new(StreamLimit::unknown());
-    let (dialer, limit) = (Arc::clone(dialer), Arc::clone(&stream_limit));
+    let dialer = Arc::clone(dialer);
+    let limit = Arc::clone(&stream_limit);
     let new_channel = move |window_bytes: u32, activity: Activity| {
-        let route = (Arc::clone(&dialer), uri.clone(), activity, Arc::clone(&limit));
+        let dialer = Arc::clone(&dialer);
+        let uri = uri.clone();
+        let limit = Arc::clone(&limit);
+
         let connect = tower::service_fn(move |_: Uri| {
-            let (dialer, uri, activity, limit) = route.clone();
+            let dialer = Arc::clone(&dialer);
+            let uri = uri.clone();
+            let activity = activity.clone();
+            let limit = Arc::clone(&limit);
             let monitor =
                 move |io| TokioIo::new(Monitored::new(TokioIo::new(io), activity, pings, limit));
             async move { dialer.connect(&uri).await.map(monitor) }
@@ -223,6 +243,7 @@ fn member(name: &str, config: &Config, dialer: &Arc<Dialer>) -> Result<Arc<Membe
             .initial_connection_window_size(window_bytes)
             .connect_with_connector_lazy(connect)
     };
+
     let activity = Activity::new();
     let channel = new_channel(config.unread_max_bytes, activity.clone());
     Ok(Arc::new(Member {

@@ -1,4 +1,7 @@
-//! Sends requests, with retries and timeouts.
+//! The client and its settings, and the path of a call.
+//!
+//! A call goes through `call_method` (timeout and failover), `call_member` (auth token) and
+//! `exchange` (one gRPC request).
 //!
 //! Source:     etcd's v3 API.
 
@@ -110,6 +113,7 @@ impl Client {
     fn build(config: Config, tls: Tls) -> Result<Self, Error> {
         let members = Arc::new(Members::new(&config, tls.clone())?);
         let response_max_bytes = config.response_max_bytes;
+
         let shared = Arc::new(Shared {
             login: Login::new(config.user.as_ref()),
             config,
@@ -164,7 +168,10 @@ impl Client {
     /// Returns the user's name and current password.
     pub(super) fn credentials(&self) -> Option<Credentials> {
         let User::Password { name, password } = self.user()? else { return None };
-        let password = self.password_source.as_ref().map_or_else(|| password.clone(), |it| it());
+        let password = match &self.password_source {
+            Some(source) => source(),
+            None => password.clone(),
+        };
         Some(Credentials { user: name.clone(), password })
     }
 
@@ -202,7 +209,8 @@ impl Client {
         Ok(Self { members: self.with_endpoints(endpoints)?.members, ..self.clone() })
     }
 
-    /// Returns a client that sends its password only as a user of v2, whom v3 may not know.
+    /// Returns a client that sends its password as v2 requires, and does not log in to v3. A user
+    /// of v2 need not exist in v3, where the login would then fail.
     pub(super) fn as_v2_user(&self) -> Result<Self, Error> {
         if self.credentials().is_none() {
             return Ok(self.clone());
@@ -265,17 +273,17 @@ impl Client {
     #[cfg(feature = "v2")]
     fn v2_with(&self, user: Option<Credentials>, tls: Tls) -> Result<v2::Client, v2::Error> {
         let config = &self.shared.config;
+        let is_tls_default = config.is_tls_default || self.shared.tls.is_configured();
         let endpoints = self.members.names().into_iter().map(|name| {
-            let url = super::balance::url(
-                &name,
-                config.is_tls_default || self.shared.tls.is_configured(),
-            );
+            let url = super::balance::url(&name, is_tls_default);
             crate::Endpoint::parse(&url)
         });
+
         let mut settings = v2::Config::new(endpoints.collect::<Result<_, _>>()?);
         settings.credentials = user;
         settings.dial_timeout = config.dial_timeout;
         settings.http_proxy = config.http_proxy.clone();
+
         let client = v2::Client::build(settings, tls)?;
         Ok(client.with_password_source(self.password_source.clone()))
     }
@@ -345,9 +353,12 @@ impl Client {
     ) -> BoxFuture<'_, Result<Chunks, Error>> {
         Box::pin(async move {
             let deadline = self.time_limit.map(|limit| Instant::now() + limit);
-            let (request, is_sent) = (&request, &AtomicBool::new(false));
+            let request = &request;
+            let is_sent = &AtomicBool::new(false);
+
             let mut failover = Failover {
                 is_sent: (repeat == Repeat::Unsent).then_some(is_sent),
+                // Without a timeout, the caller would never learn why the call does not return.
                 outage: deadline.is_none().then(Outage::default),
                 ..Failover::default()
             };
@@ -357,7 +368,9 @@ impl Client {
                 })
             });
             let outcome = self.in_time(attempts).await;
+            // A timeout drops `run` in the middle of an attempt, which then has to be ended here.
             failover.end_attempt();
+
             // A hung member keeps its connection open. Try it last from now on, or every call that
             // starts with it will time out.
             if let Some(member) = failover.last_member
@@ -366,6 +379,7 @@ impl Client {
             {
                 member.set_healthy(false);
             }
+
             match outcome {
                 Some(response) => response,
                 None => Err(self.timed_out(failover.last_error)),
@@ -373,6 +387,8 @@ impl Client {
         })
     }
 
+    /// Sends a request to one member, with the user's auth token. `is_sent` is true while the
+    /// member may have carried the request out.
     async fn call_member(
         &self,
         member: &Member,
@@ -386,37 +402,46 @@ impl Client {
             if let Some(deadline) = deadline {
                 request.set_timeout(deadline.saturating_duration_since(Instant::now()));
             }
+
             is_sent.store(true, Ordering::Relaxed);
             let response =
                 self.exchange(&member.channel, method, request).await.map_err(Error::from);
-            // A refused write had no effect, so it may fail over if the next login fails.
-            is_sent.store(!response.as_ref().is_err_and(Error::asks_for_token), Ordering::Relaxed);
+
+            // A write whose token was refused had no effect, so it may fail over if the next login
+            // fails.
+            let is_token_refused = response.as_ref().is_err_and(Error::asks_for_token);
+            is_sent.store(!is_token_refused, Ordering::Relaxed);
             response
         };
         self.signed(member, |_| None, send).await
     }
 
     /// Sends a request to one member, once. The response is read even if the caller stops polling,
-    /// so that it does not occupy the window that all calls share.
+    /// so that it does not occupy the flow-control window that all calls share.
     pub(super) fn exchange(
         &self,
         channel: &Channel,
         method: Method,
         request: Request<Bytes>,
     ) -> Task<Result<Chunks, Status>> {
-        let (bytes, max) = (request.get_ref().len(), self.shared.config.request_max_bytes);
+        let bytes = request.get_ref().len();
+        let max = self.shared.config.request_max_bytes;
         let ready = self.ready(channel);
+
         Task::spawn(async move {
             if bytes > max {
                 let text = format!("trying to send message larger than max ({bytes} vs. {max})");
                 return Err(Status::resource_exhausted(text));
             }
+
             let mut grpc = ready.await?;
             let (Method::Unary(path) | Method::Chunked(path)) = method;
             let path = PathAndQuery::from_static(path);
             if let Method::Unary(_) = method {
-                return Ok(Chunks(vec![grpc.unary(request, path, Raw).await?.into_inner()]));
+                let response = grpc.unary(request, path, Raw).await?.into_inner();
+                return Ok(Chunks(vec![response]));
             }
+
             let mut stream = grpc.server_streaming(request, path, Raw).await?.into_inner();
             let mut chunks = Vec::new();
             while let Some(chunk) = stream.message().await? {

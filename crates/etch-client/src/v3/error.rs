@@ -160,8 +160,9 @@ impl Error {
         self.is(Reason::HistoryChanged)
     }
 
-    /// Whether the listing of a mirror should start over. A member that shuts down aborts
-    /// requests with various codes, and a restore can remove the revision that is being read.
+    /// Whether a request that is safe to repeat, such as the listing of a mirror, should start
+    /// over. A member that shuts down aborts requests with various codes, and a restore can remove
+    /// the revision that is being read.
     pub(super) fn is_passing_for_read(&self) -> bool {
         self.is_passing_for_stream()
             || matches!(self.code(), Some(Code::Cancelled | Code::DeadlineExceeded | Code::Unknown))
@@ -212,10 +213,13 @@ impl From<EndpointError> for Error {
 
 impl From<Status> for Error {
     fn from(status: Status) -> Self {
+        // tonic wraps transport errors. Some of them show that the request was never sent.
         let mut cause = status.source();
         let mut root = None;
         while let Some(error) = cause {
-            if let Some(failure) = error.downcast_ref::<Failure>().filter(|it| it.is_unsent()) {
+            if let Some(failure) = error.downcast_ref::<Failure>()
+                && failure.is_unsent()
+            {
                 return Self::Unsent(failure.clone());
             }
             if is_turned_away(error) {
@@ -228,6 +232,7 @@ impl From<Status> for Error {
             root = Some(error.to_string());
             cause = error.source();
         }
+
         // If a member sent the error, the gRPC status has no source error. A source error means that the connection
         // broke, for which tonic uses various status codes.
         Self::Refused(match root {
@@ -259,20 +264,25 @@ impl Error {
 
 /// Returns the HTTP status of a response that is not gRPC, such as the error page of a proxy.
 fn http_status(status: &Status) -> Option<&str> {
-    BEFORE_HTTP_STATUS.iter().find_map(|text| status.message().split_once(text)?.1.get(..3))
+    BEFORE_HTTP_STATUS.iter().find_map(|text| {
+        let (_, rest) = status.message().split_once(text)?;
+        rest.get(..3)
+    })
 }
 
 /// Whether the server has certainly not processed the request. This is routine behind
 /// nginx, which replaces each connection after 1,000 requests.
 fn is_turned_away(error: &(dyn std::error::Error + 'static)) -> bool {
     // hyper cancels the requests that were still queued when their connection ended.
-    let is_still_queued =
-        error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled);
-    is_still_queued
-        || error.downcast_ref::<h2::Error>().is_some_and(|error| {
-            error.is_remote()
-                && (error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
-        })
+    if error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled) {
+        return true;
+    }
+
+    // HTTP/2 guarantees that a server has not processed a stream that it refuses, or that is newer
+    // than the last stream in its GOAWAY.
+    let Some(error) = error.downcast_ref::<h2::Error>() else { return false };
+    let is_refused = error.reason() == Some(h2::Reason::REFUSED_STREAM);
+    error.is_remote() && (error.is_go_away() || is_refused)
 }
 
 impl super::WatchResponse {

@@ -44,12 +44,16 @@ impl Failover<'_> {
         Self { retry_time: Some(retry_time), ..Self::default() }
     }
 
+    /// Calls `attempt` with one member after the other, in rounds, until an attempt succeeds or the
+    /// request must not be repeated.
     pub(super) async fn run<'f, T>(
         &mut self,
         client: &Client,
         attempt: impl Fn(Arc<Member>) -> BoxFuture<'f, Result<T, Error>>,
     ) -> Result<T, Error> {
-        let (began, mut learners) = (Instant::now(), BTreeSet::new());
+        let began = Instant::now();
+        let mut learners = BTreeSet::new();
+
         loop {
             let mut members = client.members_in_turn();
             while let Some(member) = self.next_member(&mut members, began, client).await {
@@ -59,39 +63,76 @@ impl Failover<'_> {
                     () = self.abandon(&member, client) => Err(health::silent()),
                 };
                 self.end_attempt();
+
                 let Err(error) = result else {
                     member.set_healthy(true);
                     return result;
                 };
-                let was_sent = self.is_sent.is_some_and(|it| it.swap(false, Ordering::Relaxed));
-                if error.is_from_learner() {
-                    learners.insert(member.name.clone());
-                } else if !error.is_passing() {
-                    return Err(self.explain(error));
-                }
-                member.set_healthy(false);
-                let may_have_effect = was_sent && !error.is_unsent() && !error.is_from_learner();
-                if may_have_effect
-                    || client.members().all().iter().all(|it| learners.contains(&it.name))
-                {
-                    return Err(error);
-                }
-                self.last_error = Some(error);
+                self.record_failure(client, &member, error, &mut learners)?;
             }
+
+            // No member has served the request in this round.
             let error = self.last_error.clone().ok_or(Error::NoEndpoints)?;
             if self.retry_time.is_some_and(|time| began.elapsed() >= time) {
                 return Err(error);
             }
-            self.outage.iter_mut().for_each(|outage| outage.record(client, &error));
+            if let Some(outage) = &mut self.outage {
+                outage.record(client, &error);
+            }
+
             let backoff = rand::rng().random_range(BACKOFF_MS);
             sleep(Duration::from_millis(backoff)).await;
         }
     }
 
-    /// Forgets the failure of an earlier attempt if a write has reached a member since.
+    /// Records a failed attempt. Returns the request's final error if no attempt may follow.
+    /// `learners` collects the members that have rejected the request because they are learners.
+    fn record_failure(
+        &mut self,
+        client: &Client,
+        member: &Member,
+        error: Error,
+        learners: &mut BTreeSet<String>,
+    ) -> Result<(), Error> {
+        // The next attempt begins with the write unsent.
+        let was_sent = self.is_write_sent();
+        if let Some(is_sent) = self.is_sent {
+            is_sent.store(false, Ordering::Relaxed);
+        }
+
+        // A voter may serve what a learner has rejected. Any other permanent error is the result of
+        // the request, and no failure of the member.
+        if error.is_from_learner() {
+            learners.insert(member.name.clone());
+        } else if !error.is_passing() {
+            return Err(self.explain(error));
+        }
+        member.set_healthy(false);
+
+        // A retry could apply the write twice.
+        let may_have_effect = was_sent && !error.is_unsent() && !error.is_from_learner();
+        if may_have_effect {
+            return Err(error);
+        }
+
+        // If all endpoints are learners, a further round would be rejected too.
+        if client.members().all().iter().all(|member| learners.contains(&member.name)) {
+            return Err(error);
+        }
+
+        self.last_error = Some(error);
+        Ok(())
+    }
+
+    fn is_write_sent(&self) -> bool {
+        self.is_sent.is_some_and(|is_sent| is_sent.load(Ordering::Relaxed))
+    }
+
+    /// Forgets the failure of an earlier attempt if a write has reached a member since. Otherwise
+    /// a timeout could report the cluster as unreachable, although the write may have been applied.
     pub(super) fn end_attempt(&mut self) {
-        if self.is_sent.is_some_and(|it| it.load(Ordering::Relaxed))
-            && self.last_member.as_ref().is_some_and(|it| it.activity.is_connected())
+        if self.is_write_sent()
+            && self.last_member.as_ref().is_some_and(|member| member.activity.is_connected())
         {
             self.last_error = None;
         }
@@ -104,15 +145,19 @@ impl Failover<'_> {
         began: Instant,
         client: &Client,
     ) -> Option<Arc<Member>> {
+        // With a single endpoint there is nothing to choose, so it needs no health check.
         if members.is_empty() || client.members().all().len() == 1 {
             return members.pop();
         }
+
+        // A write gets only one chance, so it waits a while for a member that has a leader.
         let needs_leader = self.is_sent.is_some() && began.elapsed() < LEADER_WAIT;
-        self.last_error = Some(match health::choose(members).await {
+        let error = match health::choose(members).await {
             Ok((Fitness::Degraded, _)) if needs_leader => Status::unavailable(NO_LEADER).into(),
             Ok((_, position)) => return Some(members.remove(position)),
             Err(error) => error,
-        });
+        };
+        self.last_error = Some(error);
         None
     }
 
@@ -120,17 +165,18 @@ impl Failover<'_> {
     async fn abandon(&self, member: &Arc<Member>, client: &Client) {
         loop {
             client.wait_for_failover(member).await;
-            if !self.is_sent.is_some_and(|it| it.load(Ordering::Relaxed)) {
+            if !self.is_write_sent() {
                 return;
             }
         }
     }
 
-    /// If a retry timed out, prefers the earlier error, which is more informative.
+    /// If a retry timed out, reports the earlier error as the cause, because it is more informative.
     fn explain(&mut self, error: Error) -> Error {
-        match self.last_error.take().filter(|_| error.code() == Some(Code::DeadlineExceeded)) {
-            Some(last) => Error::DeadlineExceeded { last: Some(Box::new(last)) },
-            None => error,
+        let is_timeout = error.code() == Some(Code::DeadlineExceeded);
+        match self.last_error.take() {
+            Some(last) if is_timeout => Error::DeadlineExceeded { last: Some(Box::new(last)) },
+            _ => error,
         }
     }
 }
@@ -141,13 +187,23 @@ impl Client {
     pub async fn wait_for_failover(&self, member: &Arc<Member>) {
         loop {
             sleep(RECHECK_INTERVAL).await;
+
             let mut others = self.members().all().to_vec();
             others.retain(|other| !Arc::ptr_eq(other, member));
+            if others.is_empty() {
+                continue;
+            }
+
+            // The check's response waits behind a large transfer, so only silence is a failure.
             let check = member.activity.unless_silent(health::RESPONSE_TIMEOUT, member.check());
-            if !others.is_empty()
-                && !matches!(check.await, Some(Ok(Fitness::Working)))
-                && matches!(health::choose(&others).await, Ok((Fitness::Working, _)))
-            {
+            let is_working = matches!(check.await, Some(Ok(Fitness::Working)));
+            if is_working {
+                continue;
+            }
+
+            let has_alternative =
+                matches!(health::choose(&others).await, Ok((Fitness::Working, _)));
+            if has_alternative {
                 return;
             }
         }

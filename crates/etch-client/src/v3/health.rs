@@ -27,7 +27,7 @@ const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 const VALID_TIME: Duration = Duration::from_secs(1);
 /// How long a check runs before the next member is checked in parallel.
 const HEAD_START: Duration = Duration::from_millis(300);
-/// How long to wait for the remaining checks after the first one has returned.
+/// How long to wait for a further result, once all checks have started and one has returned.
 const GRACE_TIME: Duration = Duration::from_secs(1);
 /// How long a member may be silent during a check, in addition to the connection timeout.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -68,7 +68,7 @@ impl Health {
     }
 
     fn has_passed(&self) -> bool {
-        lock(&self.state).passed_at.is_some_and(|at| at.elapsed() < VALID_TIME)
+        lock(&self.state).passed_at.is_some_and(|time| time.elapsed() < VALID_TIME)
     }
 }
 
@@ -79,25 +79,35 @@ impl Member {
         if self.health.has_passed() {
             return Ok(Fitness::Working);
         }
-        let start = || {
-            let state = Arc::clone(&self.health.state);
-            let (activity, limit) = (self.activity.clone(), self.health.timeout);
-            let check = send_check(self.channel.clone());
-            let task = tokio::spawn(async move {
-                let result =
-                    activity.unless_silent(limit, check).await.unwrap_or_else(|| Err(silent()));
-                let passed_at = matches!(result, Ok(Fitness::Working)).then(Instant::now);
-                *lock(&state) = State { passed_at, running: None };
-                result
-            });
-            task.map(|result| result.unwrap_or_else(|_| Err(silent()))).boxed().shared()
-        };
+
+        let start = || self.start_check();
         let check = lock(&self.health.state).running.get_or_insert_with(start).clone();
         check.await
     }
 
+    /// Spawns a check, which stores its own result.
+    fn start_check(&self) -> Check {
+        let state = Arc::clone(&self.health.state);
+        let activity = self.activity.clone();
+        let timeout = self.health.timeout;
+        let check = send_check(self.channel.clone());
+
+        let task = tokio::spawn(async move {
+            let result =
+                activity.unless_silent(timeout, check).await.unwrap_or_else(|| Err(silent()));
+
+            // Only success is cached, so that a member is used again as soon as it has recovered.
+            let has_passed = matches!(result, Ok(Fitness::Working));
+            let passed_at = has_passed.then(Instant::now);
+            *lock(&state) = State { passed_at, running: None };
+            result
+        });
+        task.map(|result| result.unwrap_or_else(|_| Err(silent()))).boxed().shared()
+    }
+
     /// Like [`Self::check`], but fails for a port that speaks HTTP/2 without serving etcd's API.
     pub(super) async fn check_is_etcd(&self) -> Result<(), Error> {
+        // A refusal by etcd proves as much as a response.
         let call = async |path| match send_empty(self.channel.clone(), path).await {
             Err(error) if !error.is_from_etcd() => Err(error),
             _ => Ok(()),
@@ -109,6 +119,8 @@ impl Member {
                 result => result,
             }
         };
+
+        // The error is `Unavailable`, so that the failover continues with the next endpoint.
         match self.activity.unless_silent(self.health.timeout, calls).await.ok_or_else(silent)? {
             Err(error) if !error.is_passing() => {
                 let message = format!("{} does not serve etcd's v3 API: {error}", self.name);
@@ -127,29 +139,40 @@ pub(super) async fn choose(members: &[Arc<Member>]) -> Result<(Fitness, usize), 
     if members.first().is_some_and(|first| first.health.has_passed()) {
         return Ok((Fitness::Working, 0));
     }
-    let (mut unchecked, mut checks) = (members.iter().enumerate(), FuturesUnordered::new());
+
+    let mut unchecked = members.iter().enumerate();
+    let mut checks = FuturesUnordered::new();
     let mut best = Err(Error::NoEndpoints);
     loop {
+        // One more check starts after each result, and after each head start without a result.
         if let Some((position, member)) = unchecked.next() {
             checks.push(async move { (position, member.check().await) });
         }
-        let is_any_done = unchecked.len() == 0 && checks.len() < members.len();
+
+        // Once all checks have started and one has returned, a hung member must not hold up the
+        // request for its whole timeout.
+        let is_in_grace_time = unchecked.len() == 0 && checks.len() < members.len();
         let (position, result) = tokio::select! {
             ended = checks.next() => match ended {
                 Some(ended) => ended,
                 None => return best,
             },
             () = sleep(HEAD_START), if unchecked.len() > 0 => continue,
-            () = sleep(GRACE_TIME), if is_any_done => return best,
+            () = sleep(GRACE_TIME), if is_in_grace_time => return best,
         };
+
         best = match (result, best) {
             (Ok(Fitness::Working), _) => {
-                members[..position].iter().for_each(|skipped| skipped.set_healthy(false));
+                // The members before this one are slow or unfit. Later requests try them last.
+                for skipped in &members[..position] {
+                    skipped.set_healthy(false);
+                }
                 return Ok((Fitness::Working, position));
             }
             (Ok(fitness), Ok(best)) => Ok(best.min((fitness, position))),
             (Ok(fitness), Err(_)) => Ok((fitness, position)),
-            (Err(error), best) => best.or(Err(error)),
+            (Err(_), Ok(best)) => Ok(best),
+            (Err(error), Err(_)) => Err(error),
         };
     }
 }
@@ -162,6 +185,8 @@ pub(super) fn silent() -> Error {
 async fn send_empty(channel: Channel, path: &'static str) -> Result<Bytes, Error> {
     let mut grpc = tonic::client::Grpc::new(channel);
     grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
+
+    // With this header, a member without a leader rejects the request.
     let mut request = Request::new(Bytes::new());
     request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
     Ok(grpc.unary(request, PathAndQuery::from_static(path), Raw).await?.into_inner())

@@ -4,7 +4,7 @@
 
 use rpc::raw;
 
-use super::client::{Client, Method, Repeat};
+use super::client::{Chunks, Client, Method, Repeat};
 use super::error::Error;
 use super::etcdserverpb::request_op::Request;
 use super::etcdserverpb::{
@@ -29,7 +29,11 @@ impl Client {
     pub async fn range_stream(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let method = Method::Chunked("/etcdserverpb.KV/RangeStream");
         let mut whole = RangeResponse::default();
-        for chunk in self.call_method(method, Repeat::Freely, raw::encode(&request)).await?.0 {
+        let Chunks(chunks) =
+            self.call_method(method, Repeat::Freely, raw::encode(&request)).await?;
+
+        // The pairs add up. All other fields are those of the last chunk.
+        for chunk in chunks {
             let Some(next) = raw::decode::<Chunk>(&chunk)?.range else { continue };
             whole.kvs.extend(next.kvs);
             whole = RangeResponse { kvs: whole.kvs, ..next };

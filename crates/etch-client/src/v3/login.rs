@@ -5,12 +5,13 @@
 //!             retried.
 //! Source:     etcd's v3 API.
 
+mod pending;
+
 use std::future::Future;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rpc::raw;
-use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::transport::Channel;
@@ -26,6 +27,7 @@ use super::health::{self, Fitness};
 use super::outage::Outage;
 use crate::Credentials;
 use crate::Reason;
+pub(super) use pending::PendingLogin;
 
 /// How many times a request is retried after [`Refusal::Invalid`].
 const RENEWALS_MAX: usize = 2;
@@ -34,18 +36,13 @@ const OUTDATED_RETRY_TIME: Duration = Duration::from_secs(60);
 /// Each of those retries waits this much longer than the previous one.
 const OUTDATED_BACKOFF_STEP: Duration = Duration::from_millis(1);
 
-/// How long a password source may lag behind the cluster; less than [`LOGIN_TIMEOUT`].
+/// How long a password source may lag behind the cluster; less than [`pending::LOGIN_TIMEOUT`].
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(50);
 const SOURCE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Members ignore this token while auth is disabled, and refuse it afterwards, which triggers a login.
 /// A request without any token would then run as the user in the client's certificate.
 const PLACEHOLDER_TOKEN: &str = "auth-disabled";
-
-/// A login outlives its callers, so it needs a timeout of its own.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the result of a login is kept if all its callers were cancelled.
-const UNCLAIMED_TIME: Duration = Duration::from_secs(1);
 
 /// Why a member has refused a token.
 pub(super) enum Refusal {
@@ -55,47 +52,20 @@ pub(super) enum Refusal {
     Outdated,
 }
 
-/// When a login ended, and its token, which is `None` if auth is disabled.
-type Outcome = (Instant, Result<Option<String>, Error>);
-
-/// The login at one member whose result no caller has seen yet. Concurrent calls share it.
-#[derive(Default)]
-pub(super) struct PendingLogin(Mutex<Option<watch::Receiver<Option<Outcome>>>>);
-
-impl PendingLogin {
-    /// Waits for the pending login. If there is none, spawns the one that `start` returns.
-    async fn join<F>(&self, start: impl FnOnce() -> F) -> Result<Option<String>, Error>
-    where
-        F: Future<Output = Result<Option<String>, Error>> + Send + 'static,
-    {
-        let pending = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // A token is kept in `Login`. Whoever comes here without one has had it refused.
-        let is_stale =
-            |(at, result): &Outcome| matches!(result, Ok(Some(_))) || at.elapsed() > UNCLAIMED_TIME;
-        pending().take_if(|login| login.borrow().as_ref().is_some_and(is_stale));
-        let spawn = || {
-            let (sender, receiver) = watch::channel(None);
-            let login = tokio::time::timeout(LOGIN_TIMEOUT, start());
-            tokio::spawn(async move {
-                let result = login.await.unwrap_or_else(|_| Err(health::silent()));
-                sender.send_replace(Some((Instant::now(), result)));
-            });
-            receiver
-        };
-        let mut login = pending().get_or_insert_with(spawn).clone();
-        let outcome = login.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
-        pending().take_if(|pending| pending.same_channel(&login));
-        outcome.ok_or_else(health::silent)?.1
-    }
-}
-
 /// The auth token that the clones of a client share.
 pub(super) struct Login {
     state: Mutex<State>,
     /// The password of the last successful login.
     accepted_password: Mutex<Option<String>>,
-    /// The rejection of the current password, and until when a login waits for the next one.
-    rejection: Mutex<Option<(Error, Instant)>>,
+    rejection: Mutex<Option<Rejection>>,
+}
+
+/// The cluster's rejection of the current password.
+#[derive(Clone)]
+struct Rejection {
+    error: Error,
+    /// Until when a login waits for the password source to return another password.
+    waits_until: Instant,
 }
 
 enum State {
@@ -105,7 +75,7 @@ enum State {
     Disabled,
     /// Either auth has been enabled, or the server checks tokens even while it is disabled.
     PlaceholderRefused,
-    /// Auth is disabled at such a server.
+    /// Auth is disabled, but the server refuses [`PLACEHOLDER_TOKEN`].
     DisabledWithoutToken,
 }
 
@@ -130,7 +100,7 @@ impl Login {
         self.accepted_password.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn rejection(&self) -> MutexGuard<'_, Option<(Error, Instant)>> {
+    fn rejection(&self) -> MutexGuard<'_, Option<Rejection>> {
         self.rejection.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -179,7 +149,10 @@ impl Client {
         if !self.has_password() {
             return Ok(());
         }
+
+        // Auth may have been enabled since the last login, so ask the cluster again.
         self.login().forget_disabled();
+
         let mut failover = Failover::for_time(self.dial_timeout());
         let login = failover.run(self, |member| Box::pin(async move { self.token(&member).await }));
         match self.in_time(login).await {
@@ -200,8 +173,10 @@ impl Client {
     /// new password, the rejection of the old one is the cause.
     pub(super) fn timed_out(&self, last_error: Option<Error>) -> Error {
         let rejection = self.login().rejection().clone();
-        let rejection = rejection.filter(|(_, until)| Instant::now() < *until);
-        let last = rejection.map(|(error, _)| error).or(last_error);
+        let last = match rejection {
+            Some(rejection) if Instant::now() < rejection.waits_until => Some(rejection.error),
+            _ => last_error,
+        };
         Error::DeadlineExceeded { last: last.map(Box::new) }
     }
 
@@ -219,31 +194,44 @@ impl Client {
         let mut renewals = 0;
         let mut outdated_since = None;
         let mut backoff = Duration::ZERO;
+
         loop {
             let token = self.token(member).await?;
             let outcome = send(self.metadata(token.as_deref())?).await;
+
             let refusal = match &outcome {
                 Ok(response) => refusal(response),
                 Err(error) if error.is(Reason::OutdatedToken) => Some(Refusal::Outdated),
-                Err(error) => error.asks_for_token().then_some(Refusal::Invalid),
+                Err(error) if error.asks_for_token() => Some(Refusal::Invalid),
+                Err(_) => None,
             };
-            match refusal.filter(|_| self.has_password()) {
-                Some(Refusal::Invalid) if renewals < RENEWALS_MAX => renewals += 1,
-                Some(Refusal::Outdated) => {
-                    if outdated_since.get_or_insert_with(Instant::now).elapsed()
-                        > OUTDATED_RETRY_TIME
-                    {
+            let Some(refusal) = refusal else { return outcome };
+
+            // Without a password, the client cannot get another token.
+            if !self.has_password() {
+                return outcome;
+            }
+
+            match refusal {
+                Refusal::Invalid if renewals < RENEWALS_MAX => renewals += 1,
+                Refusal::Invalid => return outcome,
+                Refusal::Outdated => {
+                    let outdated_for = outdated_since.get_or_insert_with(Instant::now).elapsed();
+                    if outdated_for > OUTDATED_RETRY_TIME {
                         return outcome;
                     }
+
                     drop(outcome);
                     tokio::time::sleep(backoff).await;
                     backoff += OUTDATED_BACKOFF_STEP;
+
+                    // A simple token holds no auth revision, so a new one would be no better.
                     if token.as_deref().is_some_and(is_simple) {
                         continue;
                     }
                 }
-                Some(Refusal::Invalid) | None => return outcome,
             }
+
             self.login().forget(token.as_deref());
         }
     }
@@ -257,27 +245,35 @@ impl Client {
         matches!(self.user(), Some(User::Password { .. }))
     }
 
+    /// Returns the token for the next request, if it needs one. Logs in at `member` if necessary.
     async fn token(&self, member: &Member) -> Result<Option<String>, Error> {
         match &*self.login().state() {
             State::Token(token) => return Ok(Some(token.clone())),
             State::Disabled => return Ok(Some(PLACEHOLDER_TOKEN.to_owned())),
-            // With a certificate, only a login would show that auth has been enabled.
+            // Once auth is enabled, a request without a token is refused, which triggers a login.
+            // With a certificate it would run as the certificate's user instead, so such a client
+            // logs in before each request.
             State::DisabledWithoutToken if !self.has_tls_settings() => return Ok(None),
             State::DisabledWithoutToken | State::LoggedOut | State::PlaceholderRefused => {}
         }
+
         let Some(credentials) = self.credentials() else { return Ok(None) };
         member.login.join(|| self.clone().log_in(member.channel.clone(), credentials)).await
     }
 
+    /// Requests a token. While a password is being changed, the password source and the cluster may
+    /// disagree, and either can be ahead.
     async fn log_in(
         self,
         channel: Channel,
         credentials: Credentials,
     ) -> Result<Option<String>, Error> {
         let Credentials { user, password } = credentials;
-        let previous = self.login().accepted_password().clone().filter(|it| *it != password);
-        // The cluster may not have the new password yet, or may get it between two attempts.
-        if let Some(previous) = previous {
+
+        // If the source is ahead, the cluster still expects the previous password. The cluster may
+        // also change between these two attempts, so the new password is tried once more below.
+        let accepted = self.login().accepted_password().clone();
+        if let Some(previous) = accepted.filter(|accepted| *accepted != password) {
             for password in [&password, &previous] {
                 match self.request_token(&channel, &user, password).await {
                     Err(error) if error.is(Reason::WrongPassword) => {}
@@ -285,7 +281,11 @@ impl Client {
                 }
             }
         }
+
         let outcome = self.request_token(&channel, &user, &password).await;
+
+        // If the cluster is ahead, wait for the source. A client that has never logged in does not
+        // wait, so that a wrong password fails at once.
         let has_logged_in = self.login().accepted_password().is_some();
         if let Err(error) = &outcome
             && error.is(Reason::WrongPassword)
@@ -299,20 +299,25 @@ impl Client {
 
     /// Waits for the password source to catch up with the cluster.
     async fn next_password(&self, rejected: &str, error: &Error) -> Option<String> {
-        let (source, began) = (self.password_source.as_ref()?, Instant::now());
-        *self.login().rejection() = Some((error.clone(), began + SOURCE_TIMEOUT));
+        let source = self.password_source.as_ref()?;
+        let began = Instant::now();
+        let rejection = Rejection { error: error.clone(), waits_until: began + SOURCE_TIMEOUT };
+        *self.login().rejection() = Some(rejection);
+
         let mut outage = Outage::default();
         while began.elapsed() < SOURCE_TIMEOUT {
             outage.record(self, error);
             tokio::time::sleep(SOURCE_POLL_INTERVAL).await;
-            if let Some(next) = Some(source()).filter(|it| it != rejected) {
-                return Some(next);
+
+            let password = source();
+            if password != rejected {
+                return Some(password);
             }
         }
         None
     }
 
-    /// Keeps the token in the response. If a learner has responded, asks a voting member instead.
+    /// Sends `Authenticate`, and stores the token. Returns `None` if auth is disabled.
     async fn request_token(
         &self,
         channel: &Channel,
@@ -323,12 +328,16 @@ impl Client {
         let method = Method::Unary("/etcdserverpb.Auth/Authenticate");
         let send = |channel| self.exchange(channel, method, Request::new(raw::encode(&request)));
         let mut response = send(channel).await;
+
+        // A learner cannot authenticate users. This client may have been narrowed to that learner,
+        // so look for a voter among the original endpoints.
         let others = self.original_members().all();
-        if response.as_ref().is_err_and(|status| Error::from(status.clone()).is_from_learner())
-            && let Ok((Fitness::Working, voter)) = health::choose(others).await
-        {
+        let is_from_learner =
+            response.as_ref().is_err_and(|status| Error::from(status.clone()).is_from_learner());
+        if is_from_learner && let Ok((Fitness::Working, voter)) = health::choose(others).await {
             response = send(&others[voter].channel).await;
         }
+
         match response.and_then(|response| response.decode::<AuthenticateResponse>()) {
             Ok(response) => {
                 self.login().keep(response.token.clone(), password);
@@ -345,8 +354,10 @@ impl Client {
 
     fn metadata(&self, token: Option<&str>) -> Result<MetadataMap, Status> {
         let mut metadata = MetadataMap::new();
-        let own = self.metadata.as_ref().map(|(name, value)| (*name, &**value));
-        for (name, value) in token.map(|token| ("token", token)).into_iter().chain(own) {
+        let token = token.map(|token| ("token", token));
+        let extra = self.metadata.as_ref().map(|(name, value)| (*name, &**value));
+
+        for (name, value) in token.into_iter().chain(extra) {
             let value = MetadataValue::try_from(value).map_err(|_| {
                 Status::invalid_argument(format!("the {name} is not a valid header value"))
             })?;
@@ -356,7 +367,7 @@ impl Client {
     }
 }
 
-/// A simple token has the form `RANDOM.INDEX`. It holds no auth revision, so a new one is no better.
+/// A simple token has the form `RANDOM.INDEX`, unlike a JWT.
 fn is_simple(token: &str) -> bool {
     token.split_once('.').is_some_and(|(_, index)| index.parse::<u64>().is_ok())
 }

@@ -16,7 +16,7 @@ use crate::Reason;
 
 /// How long members have to fail before that is reported. An election or a restart is often over
 /// sooner.
-const UNREPORTED: Duration = Duration::from_secs(2);
+const REPORT_DELAY: Duration = Duration::from_secs(2);
 
 /// A function that is called with the last error of an outage.
 pub(super) type Reporter = Arc<dyn Fn(&Error) + Send + Sync>;
@@ -31,8 +31,12 @@ pub(super) struct Outage {
 impl Outage {
     /// Records an attempt that has failed and will be retried.
     pub(super) fn record(&mut self, client: &Client, error: &Error) {
-        if !self.is_reported && self.since.get_or_insert_with(Instant::now).elapsed() >= UNREPORTED
-        {
+        if self.is_reported {
+            return;
+        }
+
+        let since = self.since.get_or_insert_with(Instant::now);
+        if since.elapsed() >= REPORT_DELAY {
             self.is_reported = true;
             client.report(error);
         }
@@ -64,8 +68,9 @@ impl Client {
                 (member.name.clone(), client.condition(&member, deadline).await)
             });
         }
+
         let mut found = probes.join_all().await;
-        found.sort_by(|one, other| one.0.cmp(&other.0));
+        found.sort_by(|(name, _), (other_name, _)| name.cmp(other_name));
         found
     }
 
@@ -74,6 +79,7 @@ impl Client {
         let ask = |request| {
             tokio::time::timeout_at(deadline, self.exchange(&member.channel, method, request))
         };
+
         let mut request = Request::new(raw::encode(&StatusRequest {}));
         let response = ask(Request::new(request.get_ref().clone())).await;
         match response.map(|response| response?.decode::<StatusResponse>()) {
@@ -83,11 +89,11 @@ impl Client {
             Ok(Err(status)) if !Error::from(status.clone()).is_from_etcd() => {
                 return Condition::Failed(status.into());
             }
-            // The member requires a login, but it checks `hasleader` before authentication.
-            Ok(Err(_)) => {
-                request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"))
-            }
-        };
+            Ok(Err(_)) => {}
+        }
+
+        // The member requires a login, but it checks `hasleader` before authentication.
+        request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         match ask(request).await {
             Ok(Err(status)) if Reason::of(status.message()) == Some(Reason::NoLeader) => {
                 Condition::NoLeader

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::client::{Client, Method, Repeat};
+use super::client::{Chunks, Client, Method, Repeat};
 use super::error::Error;
 
 impl Client {
@@ -11,8 +11,9 @@ impl Client {
     /// # Errors
     /// Fails if the cluster rejects the request, or if no member responds in time.
     pub async fn relay(&self, path: &'static str, request: Bytes) -> Result<Bytes, Error> {
-        let mut response = self.call_method(Method::Unary(path), Repeat::Unsent, request).await?;
-        Ok(response.0.pop().unwrap_or_default())
+        let Chunks(mut messages) =
+            self.call_method(Method::Unary(path), Repeat::Unsent, request).await?;
+        Ok(messages.pop().unwrap_or_default())
     }
 
     /// Returns a client whose requests a member rejects while it has no leader.

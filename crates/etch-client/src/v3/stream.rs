@@ -86,6 +86,7 @@ impl Client {
         let retry_time =
             if opening.has_more_requests { Duration::ZERO } else { self.dial_timeout() };
         let mut failover = Failover::for_time(retry_time);
+
         let attempts = failover.run(self, |member| {
             Box::pin(async move {
                 let stream = self.open_on(&member, member.stream_slot().await, opening).await?;
@@ -111,6 +112,7 @@ impl Client {
         self.signed(member, refusal, |metadata| self.open_with(&slot, opening, metadata)).await
     }
 
+    /// Makes one attempt with the token in `metadata`, and waits for the first response.
     async fn open_with<Q, A>(
         &self,
         slot: &Arc<StreamSlot>,
@@ -126,15 +128,20 @@ impl Client {
                 metadata.insert(*name, value);
             }
         }
+
         let (requests, queue) = mpsc::channel(QUEUED_MAX);
         // Queueing the request cannot fail, because the queue of the new stream is empty.
         let _ = requests.try_send(opening.request.clone());
+        // Dropping the sender tells the member that no further request follows.
         let requests = opening.has_more_requests.then_some(requests);
         let request = Request::from_parts(metadata, Extensions::new(), ReceiverStream::new(queue));
+
         let mut grpc = self.ready(slot.channel()).await?;
-        let (path, codec) =
-            (PathAndQuery::from_static(opening.path), ProstCodec::<Q, A>::default());
+        let path = PathAndQuery::from_static(opening.path);
+        let codec = ProstCodec::<Q, A>::default();
         let mut responses = grpc.streaming(request, path, codec).await?.into_inner();
+
+        // A refusal may follow the headers, so only the first response shows that the stream works.
         let first = responses.message().await?;
         Ok(Stream { requests, first, responses, _slot: Arc::clone(slot) })
     }

@@ -58,6 +58,8 @@ impl Activity {
             if let Ok(result) = tokio::time::timeout(remaining, &mut work).await {
                 return Some(result);
             }
+
+            // Bytes may have moved during the wait. The limit then counts from the last of them.
             remaining = limit.checked_sub(self.silence())?;
         }
     }
@@ -72,7 +74,7 @@ pub(super) struct Pings {
 
 /// An HTTP/2 connection that records its activity, and fails if a ping is followed by silence. This
 /// replaces hyper's ping timeout, which accepts nothing but the ping's response. It also
-/// records the server's limit of streams, which hyper does not tell.
+/// records the server's limit of streams, which hyper does not expose.
 pub(super) struct Monitored<S> {
     io: S,
     activity: Activity,
@@ -104,11 +106,18 @@ impl<S> Monitored<S> {
         }
     }
 
+    /// Records that bytes have moved, which restarts the deadlines that are set.
     fn record_activity(&mut self) {
-        let (now, Pings { interval, timeout }) = (Instant::now(), self.pings);
+        let now = Instant::now();
         *self.activity.moved_at.lock().unwrap_or_else(PoisonError::into_inner) = now;
-        self.ping_deadline = self.ping_deadline.map(|_| now + timeout);
-        self.write_deadline = self.write_deadline.map(|_| now + interval + timeout);
+
+        let Pings { interval, timeout } = self.pings;
+        if let Some(deadline) = &mut self.ping_deadline {
+            *deadline = now + timeout;
+        }
+        if let Some(deadline) = &mut self.write_deadline {
+            *deadline = now + interval + timeout;
+        }
     }
 
     fn read_greeting(&mut self, bytes: &[u8]) {
@@ -147,14 +156,17 @@ impl<S: AsyncRead + Unpin> AsyncRead for Monitored<S> {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.io).poll_read(context, buffer);
-        if let bytes @ [_, ..] = &buffer.filled()[before..] {
-            self.record_activity();
-            self.read_greeting(bytes);
-            if self.received.scan(bytes, PING_ACK) {
-                self.ping_deadline = None;
-            }
-        } else {
+        let bytes = &buffer.filled()[before..];
+        if bytes.is_empty() {
             self.check_deadlines(context)?;
+            return read;
+        }
+
+        self.record_activity();
+        self.read_greeting(bytes);
+        let has_ping_response = self.received.scan(bytes, PING_ACK);
+        if has_ping_response {
+            self.ping_deadline = None;
         }
         read
     }
@@ -168,17 +180,24 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Monitored<S> {
     ) -> Poll<io::Result<usize>> {
         let Pings { interval, timeout } = self.pings;
         let written = Pin::new(&mut self.io).poll_write(context, bytes)?;
+
         if let Poll::Ready(count) = written {
-            // A full socket gets room only when the other end acknowledges data.
-            if self.write_deadline.take().is_some() {
+            // A full socket gets room only when the other end acknowledges data. Any other write
+            // proves nothing about the member.
+            if self.write_deadline.is_some() {
+                self.write_deadline = None;
                 self.record_activity();
             }
-            if self.sent.scan(&bytes[..count], PING) {
+
+            let has_sent_ping = self.sent.scan(&bytes[..count], PING);
+            if has_sent_ping {
                 self.ping_deadline = Some(Instant::now() + timeout);
             }
-        } else {
-            self.write_deadline.get_or_insert_with(|| Instant::now() + interval + timeout);
+        } else if self.write_deadline.is_none() {
+            // No ping can be sent now, so allow as much silence as a ping would have allowed.
+            self.write_deadline = Some(Instant::now() + interval + timeout);
         }
+
         self.check_deadlines(context)?;
         written.map(Ok)
     }
@@ -195,11 +214,17 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Monitored<S> {
 /// Returns the limit of streams in the settings with which every server begins, or `None` if they are
 /// incomplete.
 fn stream_limit_in(greeting: &[u8]) -> Option<usize> {
-    let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
-    let end = (FRAME_HEADER_BYTES + number(greeting.get(..3)?)).min(GREETING_MAX_BYTES);
+    let payload_bytes = big_endian(greeting.get(..3)?);
+    let end = (FRAME_HEADER_BYTES + payload_bytes).min(GREETING_MAX_BYTES);
     let (settings, _) = greeting.get(FRAME_HEADER_BYTES..end)?.as_chunks::<SETTING_BYTES>();
+
+    // In HTTP/2, the last value of a setting counts. Without this setting, there is no limit.
     let limit = settings.iter().rfind(|setting| setting.starts_with(&STREAM_LIMIT_SETTING));
-    Some(limit.map_or(usize::MAX, |setting| number(&setting[2..])))
+    Some(limit.map_or(usize::MAX, |setting| big_endian(&setting[2..])))
+}
+
+fn big_endian(bytes: &[u8]) -> usize {
+    bytes.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte))
 }
 
 /// The position in one direction's HTTP/2 frames.
@@ -218,12 +243,16 @@ impl Frames {
             bytes = rest;
             self.skip_bytes = 0;
             self.header.push(*byte);
+
+            // A header begins with three bytes for the payload's length, then the type and flags.
             if self.header.len() == FRAME_HEADER_BYTES {
                 is_found |= self.header[3..5] == wanted;
-                let length = self.header.drain(..).take(3);
-                self.skip_bytes = length.fold(0, |sum, byte| sum << 8 | usize::from(byte));
+                self.skip_bytes = big_endian(&self.header[..3]);
+                self.header.clear();
             }
         }
+
+        // The remaining bytes all lie before the next header.
         self.skip_bytes -= bytes.len();
         is_found
     }

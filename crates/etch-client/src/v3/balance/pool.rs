@@ -14,7 +14,7 @@ use super::liveness::Activity;
 
 /// A connection without streams gets no pings, so it is not trusted after this much silence.
 const IDLE_MAX: Duration = Duration::from_secs(2);
-/// The limit that HTTP/2 recommends at least. It is assumed until the member has told its own.
+/// The lowest limit that HTTP/2 recommends. It is assumed until the member has announced its own.
 const ASSUMED_STREAM_LIMIT: usize = 100;
 
 /// The number of streams that a member allows on one connection.
@@ -53,14 +53,18 @@ impl StreamLimit {
 pub struct StreamSlot {
     /// A connection has as many streams as there are further references to it.
     channel: Arc<Channel>,
+    /// The permit from [`StreamLimit::learn`]. If this stream fails to connect, dropping its slot
+    /// lets the next stream try.
     pub(super) first_stream: Option<OwnedSemaphorePermit>,
 }
 
 impl StreamSlot {
     /// Takes a slot on a connection, unless it already has `streams_max`.
     pub(super) fn on(channel: &Arc<Channel>, streams_max: usize) -> Option<Self> {
-        (streams(channel) < streams_max)
-            .then(|| Self { channel: Arc::clone(channel), first_stream: None })
+        if streams(channel) >= streams_max {
+            return None;
+        }
+        Some(Self { channel: Arc::clone(channel), first_stream: None })
     }
 
     /// Returns the connection on which to open the stream.
@@ -90,20 +94,26 @@ impl Pool {
         connect: impl FnOnce(Activity) -> Channel,
     ) -> StreamSlot {
         let mut connections = self.lock();
-        connections.retain(|it| streams(&it.channel) > 0 || it.activity.silence() < IDLE_MAX);
+        connections.retain(|connection| {
+            streams(&connection.channel) > 0 || connection.activity.silence() < IDLE_MAX
+        });
 
-        let mut new_enough = connections.iter().filter(|it| Some(it.created_at) > newer_than);
-        new_enough.find_map(|it| StreamSlot::on(&it.channel, streams_max)).unwrap_or_else(|| {
-            let activity = Activity::new();
-            let channel = Arc::new(connect(activity.clone()));
-            let slot = StreamSlot { channel: Arc::clone(&channel), first_stream: None };
-            connections.push(Connection { channel, activity, created_at: Instant::now() });
-            slot
-        })
+        for connection in connections.iter() {
+            let is_new_enough = newer_than.is_none_or(|time| connection.created_at > time);
+            if is_new_enough && let Some(slot) = StreamSlot::on(&connection.channel, streams_max) {
+                return slot;
+            }
+        }
+
+        let activity = Activity::new();
+        let channel = Arc::new(connect(activity.clone()));
+        let slot = StreamSlot { channel: Arc::clone(&channel), first_stream: None };
+        connections.push(Connection { channel, activity, created_at: Instant::now() });
+        slot
     }
 
     pub(super) fn stream_count(&self) -> usize {
-        self.lock().iter().map(|it| streams(&it.channel)).sum()
+        self.lock().iter().map(|connection| streams(&connection.channel)).sum()
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Connection>> {
@@ -111,6 +121,7 @@ impl Pool {
     }
 }
 
+/// The connection's owner holds one reference, and each [`StreamSlot`] holds another.
 fn streams(channel: &Arc<Channel>) -> usize {
     Arc::strong_count(channel) - 1
 }
