@@ -3,15 +3,15 @@
 //! Invariants: every event is returned exactly once, in the order of revisions, even if members fail.
 //! Source:     etcd's v3 API.
 
+mod checker;
 mod continuity;
+mod fragments;
 mod listing;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{BoxStream, try_unfold};
-use prost::Message as _;
-use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use super::balance::Member;
@@ -20,25 +20,18 @@ use super::error::{Error, NO_LEADER, TOKEN_REASONS};
 use super::etcdserverpb::watch_request::RequestUnion;
 use super::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchProgressRequest, WatchRequest};
 use super::login::Refusal;
-use super::messages::{Event, WatchResponse};
+use super::messages::WatchResponse;
 use super::mvccpb::KeyValue;
 use super::outage::Outage;
 use super::stream::{Opening, Stream, ended};
 use crate::Reason;
 use crate::debug::debug_only;
-use continuity::{Check, Seen};
+use checker::{Checker, Wakeup};
+use fragments::Fragments;
 pub use listing::Listing;
 
-/// Backoff before the members are tried again after all of them have failed.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Once the buffered fragments reach this size, their complete revisions are returned early.
-const FRAGMENTS_MAX_BYTES: usize = 8 << 20;
-
-/// How often the history is checked while a stream is open. A proxy keeps the stream open even if
-/// the cluster behind it is replaced.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Each stream to the member lengthens that interval by this much, which limits the rate of checks.
-const CHECK_SPACING: Duration = Duration::from_millis(100);
+/// Backoff before a stream is opened again after a failure.
+const BACKOFF: Duration = Duration::from_millis(100);
 
 type Open = (Arc<Member>, Stream<WatchRequest, WatchResponse>);
 
@@ -62,19 +55,9 @@ pub struct Watcher {
     stream: Option<Open>,
     /// Opens the next stream, also while no call of [`Watcher::next`] is waiting.
     opening: Option<Task<Result<Checked, Error>>>,
-    /// The events received so far from a fragmented response.
-    received: Vec<Event>,
-    received_bytes: usize,
+    fragments: Fragments,
     outage: Outage,
-    seen: Seen,
-    /// The longest silence since the last check, and what was seen before it. If the cluster was
-    /// replaced during it, later events already belong to the new history.
-    silence: Option<(Duration, Seen)>,
-    /// The listing that the watch follows, and the earliest time for reading it again.
-    listing: Option<(Listing, Instant)>,
-    received_at: Instant,
-    check_at: Instant,
-    checking: Option<Task<Result<Option<i64>, Error>>>,
+    checker: Checker,
 }
 
 debug_only!(Watcher, |it| { request: it.request });
@@ -97,15 +80,9 @@ impl Client {
             request,
             stream: None,
             opening: None,
-            received: Vec::new(),
-            received_bytes: 0,
+            fragments: Fragments::default(),
             outage: Outage::default(),
-            seen: Seen::default(),
-            silence: None,
-            listing: None,
-            received_at: Instant::now(),
-            check_at: Instant::now(),
-            checking: None,
+            checker: Checker::new(),
         }
     }
 }
@@ -116,7 +93,7 @@ impl Watcher {
     #[must_use]
     pub fn after(mut self, revision: i64) -> Self {
         self.request.start_revision = revision.saturating_add(1);
-        self.seen.revision = revision;
+        self.checker.seen.revision = revision;
         self
     }
 
@@ -126,14 +103,15 @@ impl Watcher {
     #[must_use]
     pub fn after_listing(self, listing: Listing) -> Self {
         let mut watcher = self.after_newest(listing.revision, listing.newest.as_ref());
-        let compare_at = Instant::now() + listing.compare_interval();
-        watcher.listing = Some((listing, compare_at));
+        watcher.checker.follow(listing);
         watcher
     }
 
     /// Like [`Self::after`], with the newest pair of that read as further evidence.
     pub(super) fn after_newest(mut self, revision: i64, newest: Option<&KeyValue>) -> Self {
-        newest.into_iter().for_each(|pair| self.seen.record_put(pair));
+        if let Some(pair) = newest {
+            self.checker.seen.record_put(pair);
+        }
         self.after(revision)
     }
 
@@ -148,30 +126,38 @@ impl Watcher {
         loop {
             let was_open = self.stream.is_some();
             let error = match self.receive().await {
-                // The token of a stream cannot be replaced. Opening another stream logs in again.
+                // The token of a stream cannot be replaced, but opening another stream logs in
+                // again. A stream that was just opened has had those logins, so its refusal is final.
                 Ok(response) if was_open && self.has_lost_token(&response) => ended(),
                 Err(error) if was_open && self.client.can_renew(&error) => ended(),
                 Ok(response) if has_lost_leader(&response) => Status::unavailable(NO_LEADER).into(),
-                Ok(response) => match self.assemble(response) {
-                    Some(response) => {
-                        self.remember(&response);
-                        return Ok(response);
-                    }
-                    None => continue,
-                },
+                Ok(response) => {
+                    let Some(response) = self.fragments.assemble(response) else { continue };
+                    self.remember(&response);
+                    return Ok(response);
+                }
                 Err(error) => error,
             };
-            let broken = self.stream.take();
-            (self.received, self.received_bytes) = (Vec::new(), 0);
-            if !error.is_passing_for_stream() {
-                return Err(error);
-            }
-            if let Some((member, _)) = broken {
-                member.set_healthy(false);
-            }
-            self.outage.record(&self.client, &error);
-            self.start_opening(Some(PAUSE));
+
+            self.reopen_after(error)?;
         }
+    }
+
+    /// Drops the stream after an error, and starts to open another. Fails if the error is permanent.
+    fn reopen_after(&mut self, error: Error) -> Result<(), Error> {
+        // The next stream starts after the last returned event, so it repeats the buffered ones.
+        let broken = self.stream.take();
+        self.fragments = Fragments::default();
+        if !error.is_passing_for_stream() {
+            return Err(error);
+        }
+
+        if let Some((member, _)) = broken {
+            member.set_healthy(false);
+        }
+        self.outage.record(&self.client, &error);
+        self.start_opening(Some(BACKOFF));
+        Ok(())
     }
 
     /// Returns the responses as a stream, which ends after an error or a response with `canceled`.
@@ -191,52 +177,38 @@ impl Watcher {
     pub fn request_progress(&self) -> Result<(), Error> {
         let request = RequestUnion::ProgressRequest(WatchProgressRequest {});
         let request = WatchRequest { request_union: Some(request) };
-        if self.stream.as_ref().is_some_and(|(_, stream)| stream.send(request)) {
-            return Ok(());
+        let is_queued = match &self.stream {
+            Some((_, stream)) => stream.send(request),
+            None => false,
+        };
+
+        if !is_queued {
+            return Err(Status::unavailable("the watch has no connection").into());
         }
-        Err(Status::unavailable("the watch has no connection").into())
+        Ok(())
     }
 
-    /// Joins fragments. Returns `None` while there is nothing to return yet.
-    fn assemble(&mut self, mut response: WatchResponse) -> Option<WatchResponse> {
-        if response.fragment {
-            self.received_bytes += response.encoded_len();
-        }
-        self.received.append(&mut response.events);
-        let mut rest = Vec::new();
-        if response.fragment {
-            if self.received_bytes < FRAGMENTS_MAX_BYTES {
-                return None;
-            }
-            let revision = |event: &Event| event.kv.as_ref().map(|pair| pair.mod_revision);
-            let last = revision(self.received.last()?);
-            let complete = self.received.partition_point(|event| revision(event) < last);
-            if complete == 0 {
-                return None;
-            }
-            rest = self.received.split_off(complete);
-        }
-        self.received_bytes = rest.iter().map(Event::encoded_len).sum();
-        let events = std::mem::replace(&mut self.received, rest);
-        Some(WatchResponse { events, fragment: false, ..response })
-    }
-
-    /// Updates the start revision with which another member would have to continue.
+    /// Records a response that the caller gets, and updates the start revision with which another
+    /// member would have to continue.
     fn remember(&mut self, response: &WatchResponse) {
         self.outage = Outage::default();
         if response.canceled {
             return;
         }
-        let silence = std::mem::replace(&mut self.received_at, Instant::now()).elapsed();
-        if self.seen.revision > 0 && self.silence.as_ref().is_none_or(|it| it.0 < silence) {
-            self.silence = Some((silence, self.seen.clone()));
-        }
-        self.seen.record(&self.request, response);
-        let revision = response.header.as_ref().map_or(0, |header| header.revision);
-        let seen = response.events.iter().filter_map(|event| Some(event.kv.as_ref()?.mod_revision));
-        if let Some(last) = seen.max() {
+        self.checker.record(&self.request, response);
+
+        // A watch may lag behind the revision in its headers, so continue after the last event.
+        let pairs = response.events.iter().filter_map(|event| event.kv.as_ref());
+        if let Some(last) = pairs.map(|pair| pair.mod_revision).max() {
             self.request.start_revision = last + 1;
-        } else if response.is_progress() || (response.created && self.request.start_revision == 0) {
+            return;
+        }
+
+        // A progress notification says that no event up to its revision is missing. A watch from
+        // "now" needs a fixed start, or it would miss the events during a reconnect.
+        let starts_now = response.created && self.request.start_revision == 0;
+        if response.is_progress() || starts_now {
+            let revision = response.header.as_ref().map_or(0, |header| header.revision);
             self.request.start_revision = self.request.start_revision.max(revision + 1);
         }
     }
@@ -245,30 +217,24 @@ impl Watcher {
         asks_for_token(response) && self.client.has_password()
     }
 
-    /// Returns the next message. Opens a stream first if there is none.
+    /// Returns the next message, and runs the history checks meanwhile. Opens a stream first if
+    /// there is none.
     async fn receive(&mut self) -> Result<WatchResponse, Error> {
         loop {
             if let Some((member, stream)) = &mut self.stream {
-                let streams = u32::try_from(member.stream_count()).unwrap_or(u32::MAX);
-                let due = self.check_at + CHECK_SPACING * streams;
-                let check = async {
-                    let Some(checking) = &mut self.checking else {
-                        sleep_until(due).await;
-                        return None;
-                    };
-                    Some(checking.await)
-                };
-                let result = tokio::select! {
+                // The check comes first, so that a change of history is reported before any further
+                // event.
+                let wakeup = tokio::select! {
                     biased;
-                    result = check => result,
+                    wakeup = self.checker.wait(member.stream_count()) => wakeup,
                     response = stream.next() => return response?.ok_or_else(ended),
                 };
-                self.check_at = Instant::now() + CHECK_INTERVAL;
-                self.checking = None;
-                match result {
-                    None => self.start_check(),
-                    Some(Ok(Some(revision))) => return Ok(self.start_over(revision)),
-                    Some(Ok(None) | Err(_)) => {}
+
+                self.checker.restart_interval();
+                match wakeup {
+                    Wakeup::CheckDue => self.checker.start(&self.client, &self.request),
+                    Wakeup::OtherHistory(revision) => return Ok(self.start_over(revision)),
+                    Wakeup::NothingFound => {}
                 }
             } else if let Some(opening) = &mut self.opening {
                 let opened = opening.await;
@@ -277,12 +243,12 @@ impl Watcher {
                     Checked::SameHistory(open) => self.stream = Some(*open),
                     Checked::OtherHistory(revision) => return Ok(self.start_over(revision)),
                 }
-                self.check_at = Instant::now() + CHECK_INTERVAL;
-                self.checking = None;
 
-                // A listing is compared beside the new stream, because that can take long.
-                if self.listing.is_some() && self.seen.has_response() {
-                    self.start_check();
+                // After a reconnect, a listing is compared while the new stream already runs,
+                // because the comparison can take long.
+                self.checker.restart_interval();
+                if self.checker.has_listing() && self.checker.seen.has_response() {
+                    self.checker.start(&self.client, &self.request);
                 }
             } else {
                 self.start_opening(None);
@@ -290,46 +256,19 @@ impl Watcher {
         }
     }
 
-    /// Prepares a check of what has been seen so far.
-    fn check(&self) -> Check {
-        let earlier = self.silence.iter().map(|(_, seen)| seen);
-        Check {
-            client: self.client.for_background(),
-            request: self.request.clone(),
-            seen: earlier.chain([&self.seen]).cloned().collect(),
-        }
-    }
-
-    fn start_check(&mut self) {
-        let check = self.check();
-        self.silence = None;
-
-        let listing = self.take_due_listing();
-        self.checking = Some(Task::spawn(async move {
-            match (check.run().await?, listing) {
-                (None, Some(listing)) => listing.compare(&check.client, &check.request).await,
-                (outcome, _) => Ok(outcome),
-            }
-        }));
-    }
-
-    /// Returns the listing if it is time to compare it, and schedules the next comparison.
-    fn take_due_listing(&mut self) -> Option<Listing> {
-        let now = Instant::now();
-        let (listing, compare_at) = self.listing.as_mut().filter(|(_, time)| *time <= now)?;
-        *compare_at = now + listing.compare_interval();
-        Some(listing.clone())
-    }
-
     /// Moves to a new history that has reached `revision`. Returns the response that says so.
     fn start_over(&mut self, revision: i64) -> WatchResponse {
-        let mut request = self.request.clone();
         // A future start revision that the caller has chosen stays.
-        if request.start_revision <= self.seen.revision + 1 {
+        let mut request = self.request.clone();
+        let starts_in_future = request.start_revision > self.checker.seen.revision + 1;
+        if !starts_in_future {
             request.start_revision = request.start_revision.min(revision + 1);
         }
+
+        // Nothing that the watcher has seen so far applies to the new history.
         *self = self.client.watch(request);
-        self.seen.revision = revision;
+        self.checker.seen.revision = revision;
+
         WatchResponse {
             header: Some(ResponseHeader { revision, ..ResponseHeader::default() }),
             canceled: true,
@@ -338,6 +277,7 @@ impl Watcher {
         }
     }
 
+    /// Spawns the task that opens the next stream and checks the history.
     fn start_opening(&mut self, backoff: Option<Duration>) {
         let create = RequestUnion::CreateRequest(self.request.clone());
         let opening = Opening {
@@ -349,13 +289,16 @@ impl Watcher {
             has_more_requests: true,
             refusal,
         };
+
         let client = self.client.clone();
-        let check = self.check();
+        let check = self.checker.prepare(&self.client, &self.request);
         self.opening = Some(Task::spawn(async move {
             if let Some(backoff) = backoff {
                 tokio::time::sleep(backoff).await;
             }
-            // The stream comes first, so that a restore after the check breaks it.
+
+            // Open the stream before the check. A restore after the check then breaks the stream,
+            // which leads to another check.
             let open = client.open(&opening).await?;
             match check.run_at_opening().await {
                 Ok(Some(revision)) => Ok(Checked::OtherHistory(revision)),
@@ -384,6 +327,7 @@ fn refusal(response: &WatchResponse) -> Option<Refusal> {
     if is_canceled_with(response, Reason::OutdatedToken) {
         return Some(Refusal::Outdated);
     }
+
     // Older Go servers refuse a watch with an invalid token as if the user had no permission.
     let is_denied = is_canceled_with(response, Reason::PermissionDenied);
     (is_denied || asks_for_token(response)).then_some(Refusal::Invalid)

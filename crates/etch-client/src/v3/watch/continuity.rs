@@ -69,11 +69,16 @@ impl Seen {
         if self.cluster_id == 0 {
             self.cluster_id = header.cluster_id;
         }
-        // Go's gRPC proxy confirms a shared watch with the revision that was asked for.
-        if !(response.created && header.revision == request.start_revision) {
+
+        // Go's gRPC proxy confirms a shared watch with the revision that was asked for, which the
+        // cluster need not have reached.
+        let echoes_request = response.created && header.revision == request.start_revision;
+        if !echoes_request {
             self.revision = self.revision.max(header.revision);
         }
-        let last_put = response.events.iter().rposition(|it| it.r#type() == EventType::Put);
+
+        // A put replaces all that earlier events have recorded, so those need not be hashed.
+        let last_put = response.events.iter().rposition(|event| event.r#type() == EventType::Put);
         for event in &response.events[last_put.unwrap_or(0)..] {
             match (event.r#type(), &event.kv) {
                 (EventType::Put, Some(pair)) => self.record_put(pair),
@@ -100,10 +105,19 @@ impl Seen {
     }
 
     fn record_deletion(&mut self, pair: &KeyValue) {
-        // No read shows a key that one transaction has both written and deleted.
-        let is_alone = self.last_put.as_ref().is_none_or(|put| put.revision < pair.mod_revision);
-        self.last_deletion = is_alone.then(|| (op::owned(&pair.key), pair.mod_revision));
-        self.last_put.take_if(|put| !is_alone && put.key == pair.key);
+        let is_after_put =
+            self.last_put.as_ref().is_none_or(|put| put.revision < pair.mod_revision);
+        if is_after_put {
+            self.last_deletion = Some((op::owned(&pair.key), pair.mod_revision));
+            return;
+        }
+
+        // This transaction also has a put, so it may have written the key that it deletes. No read
+        // shows such a key, so neither its deletion nor its put can be checked.
+        self.last_deletion = None;
+        if self.last_put.as_ref().is_some_and(|put| put.key == pair.key) {
+            self.last_put = None;
+        }
     }
 }
 
@@ -120,11 +134,18 @@ impl Check {
     /// Returns the cluster's revision if its history has changed.
     pub(super) async fn run(&self) -> Result<Option<i64>, Error> {
         for seen in self.seen.iter().filter(|seen| seen.revision > 0) {
-            let first = seen.last_put.as_ref().map_or_else(|| self.count_key(), Put::read);
+            // Any read shows the cluster's ID and revision. Reading the key of the last put often
+            // settles `lacks_put` too.
+            let first = match &seen.last_put {
+                Some(put) => put.read(),
+                None => self.count_key(),
+            };
             let present = self.client.range(first).await?;
             let Some(header) = present.header else { continue };
+
+            let is_other_cluster = seen.cluster_id != 0 && seen.cluster_id != header.cluster_id;
             let has_changed = header.revision < seen.revision
-                || ![0, header.cluster_id].contains(&seen.cluster_id)
+                || is_other_cluster
                 || self.lacks_put(seen, &present).await?
                 || self.lacks_deletion(seen).await?;
             if has_changed {
@@ -138,32 +159,43 @@ impl Check {
     /// it as compacted, that takes precedence: programs expect it after `--mark-compacted`.
     pub(super) async fn run_at_opening(&self) -> Result<Option<i64>, Error> {
         let Some(revision) = self.run().await? else { return Ok(None) };
+
         let start = self.request.start_revision;
         let is_compacted =
             start <= revision && self.read_at(start, self.count_key()).await?.is_none();
-        Ok((!is_compacted).then_some(revision))
+        if is_compacted { Ok(None) } else { Ok(Some(revision)) }
     }
 
+    /// Whether the cluster's history lacks the last put. `present` has the current state of its key.
     async fn lacks_put(&self, seen: &Seen, present: &RangeResponse) -> Result<bool, Error> {
         let Some(put) = &seen.last_put else { return Ok(false) };
+
+        // If the key has not changed since the put's revision, it must still be what the put wrote.
         if present.kvs.first().is_some_and(|pair| pair.mod_revision <= put.revision) {
             return Ok(!put.is_in(present));
         }
-        Ok(self.read_at(put.revision, put.read()).await?.is_some_and(|past| !put.is_in(&past)))
+
+        let past = self.read_at(put.revision, put.read()).await?;
+        Ok(past.is_some_and(|past| !put.is_in(&past)))
     }
 
+    /// Whether the cluster's history lacks the last deletion.
     async fn lacks_deletion(&self, seen: &Seen) -> Result<bool, Error> {
         let Some((key, revision)) = &seen.last_deletion else { return Ok(false) };
-        for (revision, count) in [(*revision, 0), (revision - 1, 1)] {
+
+        // The key must be missing at the deletion's revision, and exist one revision earlier.
+        for (revision, expected_count) in [(*revision, 0), (revision - 1, 1)] {
             let request = RangeRequest { count_only: true, ..get(key) };
-            if self.read_at(revision, request).await?.is_some_and(|past| past.count != count) {
+            let past = self.read_at(revision, request).await?;
+            if past.is_some_and(|past| past.count != expected_count) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// For a watch, an empty key means the smallest one.
+    /// Returns a cheap read within the watched range: a count of its first key. A read needs a key,
+    /// so the empty key of a watch becomes the smallest key.
     fn count_key(&self) -> RangeRequest {
         RangeRequest { count_only: true, ..get(self.request.key.as_ref().max(&[0][..])) }
     }
