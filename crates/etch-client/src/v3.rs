@@ -9,8 +9,8 @@
 //! Source:     etcd's v3 API.
 //!
 //! Reading order: `config`, `client` (calls), `failover` (retries), `balance` and `health` (choose the
-//! member), `login`, `stream`, then one file for each service; finally `session`, `queue` and `contender`, from which
-//! `lock`, `lock_guard` and `election` are built.
+//! member), `login`, `stream`, then one file for each service; finally `renewer`, `session`, `queue` and `contender`,
+//! from which `lock`, `lock_guard` and `election` are built.
 
 mod auth;
 mod balance;
@@ -43,6 +43,7 @@ mod pages;
 mod queue;
 mod reach;
 mod relay;
+mod renewer;
 mod search;
 mod session;
 mod shortcuts;

@@ -37,6 +37,7 @@ impl Deadline {
         if Instant::now() < *current { Ok(()) } else { Err(Error::SessionExpired) }
     }
 
+    /// Waits until the deadline differs from `known`.
     pub(super) async fn changed(&self, known: Instant) {
         // This cannot fail, because `self` is a sender.
         let _ = self.0.subscribe().wait_for(|time| *time != known).await;
@@ -44,6 +45,7 @@ impl Deadline {
 
     pub(super) async fn passed(&self) {
         while self.check().is_ok() {
+            // A change ends the wait too, because it can make the deadline earlier.
             let time = self.time();
             let _ = timeout_at(time, self.changed(time)).await;
         }

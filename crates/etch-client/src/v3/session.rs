@@ -14,7 +14,7 @@ use super::deadline::Deadline;
 use super::error::Error;
 use super::error_kind::ErrorKind;
 use super::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
-use super::keep_alive::{Confirmed, KeepAlive};
+use super::renewer::{Confirmed, Renewer};
 use crate::debug::debug_only;
 use crate::owned_task::OwnedTask;
 
@@ -46,21 +46,23 @@ impl Session {
         let sent = Instant::now();
         let granted = client.lease_grant(LeaseGrantRequest { ttl: ttl_seconds, id: 0 }).await?;
         let grant = Confirmed::new(sent, granted.ttl);
-        let mut keep_alive = KeepAlive::new(client, granted.id, Some(grant));
-        let mut deadline = grant.deadline();
+        let mut renewer = Renewer::new(client, granted.id, Some(grant));
+
         // A slow grant may have used up the TTL. Nobody relies on the lease yet, so a renewal counts
         // even after the deadline.
+        let mut deadline = grant.deadline();
         if grant.due() <= Instant::now()
-            && let Some(Ok(renewal)) = client.in_time(keep_alive.establish()).await
+            && let Some(Ok(renewal)) = client.in_time(renewer.establish()).await
         {
             deadline = renewal.confirmed.deadline();
         }
+
         let deadline = Deadline::new(deadline);
         Ok(Self {
             client: client.clone(),
             lease: granted.id,
             ttl: grant.ttl,
-            _renewal: OwnedTask::spawn(renew(keep_alive, deadline.clone())),
+            _renewal: OwnedTask::spawn(renew(renewer, deadline.clone())),
             deadline,
             contenders: Contenders::default(),
         })
@@ -110,12 +112,15 @@ impl Session {
     /// Fails if the lease was gone already, if the cluster refuses the request, or if no member
     /// responds in time. The lease then expires after its TTL.
     pub async fn close(self) -> Result<(), Error> {
+        // Holders must stop relying on the lease before it is revoked. This also ends the renewals.
         let was_alive = self.deadline.check().is_ok();
         self.deadline.set(Instant::now());
 
+        // A task sends the revocation, so that it survives a cancellation of this call.
         let client = self.client.clone();
         let (mut sender, result) = tokio::sync::oneshot::channel();
         tokio::spawn(async move {
+            // One TTL after the caller has left, the lease expires by itself.
             let is_moot = async {
                 sender.closed().await;
                 tokio::time::sleep(self.ttl).await;
@@ -125,6 +130,7 @@ impl Session {
                 () = is_moot => {}
             }
         });
+
         let result = client.in_time(result).await.ok_or_else(|| client.timed_out(None))?;
         result.unwrap_or(Err(Error::SessionExpired))
     }
@@ -136,12 +142,14 @@ async fn revoke(client: &Client, id: i64, was_alive: bool) -> Result<(), Error> 
     let mut in_flight = FuturesUnordered::new();
     let mut sent = 0;
     let mut send_at = Instant::now();
+
     loop {
         if send_at <= Instant::now() && in_flight.len() < REVOCATIONS_MAX {
             in_flight.push(client.lease_revoke(LeaseRevokeRequest { id }));
             sent += 1;
             send_at = Instant::now() + RESEND_INTERVAL;
         }
+
         let has_room = in_flight.len() < REVOCATIONS_MAX;
         let error = tokio::select! {
             Some(result) = in_flight.next() => match result {
@@ -155,15 +163,18 @@ async fn revoke(client: &Client, id: i64, was_alive: bool) -> Result<(), Error> 
         if error.kind() == ErrorKind::LeaseNotFound && was_alive && sent > 1 {
             return Ok(());
         }
-        if !error.is_passing_for_read() && !matches!(error, Error::DeadlineExceeded { .. }) {
+
+        let is_timeout = matches!(error, Error::DeadlineExceeded { .. });
+        if !error.is_passing_for_read() && !is_timeout {
             return Err(error);
         }
         send_at = send_at.min(Instant::now() + BACKOFF);
     }
 }
 
-async fn renew(mut keep_alive: KeepAlive, deadline: Deadline) {
-    while let Ok(result) = deadline.limit(keep_alive.renew_when_due()).await {
+/// Renews the lease, and moves the deadline with each renewal, until the deadline has passed.
+async fn renew(mut renewer: Renewer, deadline: Deadline) {
+    while let Ok(result) = deadline.limit(renewer.renew_when_due()).await {
         // A refusal does not end the lease, and the next member may accept the renewal.
         if let Ok(renewal) = result {
             deadline.set(renewal.confirmed.deadline());
