@@ -71,7 +71,9 @@ impl FindPages {
         let Some(request) = self.next.clone() else { return Ok(None) };
         let page = self.client.call_etch("/etch.Browse/Find", request.clone()).await?;
         let page: Page = page.ok_or_else(|| tonic::Status::unimplemented("no endpoint is etch"))?;
-        self.next = (!page.next.is_empty()).then_some(FindRequest { from: page.next, ..request });
+
+        let is_last = page.next.is_empty();
+        self.next = if is_last { None } else { Some(FindRequest { from: page.next, ..request }) };
         Ok(Some(page.entries))
     }
 }

@@ -43,12 +43,19 @@ pub(super) struct State {
     /// The create revision of the newest entry that a caller has released.
     released: i64,
     /// The attempt that a call with the same value resumes.
-    resumable: Option<(Option<Bytes>, Outcome)>,
-    /// Whether a call has arrived since the attempt last looked.
+    resumable: Option<Resumable>,
+    /// Whether a call has arrived since [`Contender::unattended`] last checked.
     is_resumed: bool,
     /// Locked by the task that may create or clean up the key.
     writer: Arc<tokio::sync::Mutex<()>>,
+    /// The task of [`Contender::start_sweeper`].
     sweeper: Option<AbortHandle>,
+}
+
+struct Resumable {
+    /// The value of a campaign; `None` for a lock.
+    value: Option<Bytes>,
+    outcome: Outcome,
 }
 
 /// A handle to the [`State`] of one key.
@@ -66,21 +73,15 @@ pub(super) async fn enter(
     let contender = Contender::new(session, Queue::new(session, name));
     loop {
         session.deadline.check()?;
+
         let (outcome, mut receiver) = contender.subscribe(&value);
         let finished = async { receiver.wait_for(Option::is_some).await.ok()?.clone() };
         let result = session.deadline.limit(finished).await?;
+
         // `receiver` still exists, so the attempt cannot have begun its cleanup.
-        let claimed = contender.with(|state| {
-            state.retire(&outcome);
-            let (entry, header) = result.unwrap_or(Err(Error::SessionExpired))?;
-            if entry.create_revision == state.released {
-                return Ok(None);
-            }
-            state.held = Some(entry.create_revision);
-            Ok(Some(Turn::new(entry, header)))
-        });
-        if let Some(result) = claimed.transpose() {
-            return result;
+        let claimed = contender.with(|state| state.claim(&outcome, result))?;
+        if let Some(turn) = claimed {
+            return Ok(turn);
         }
     }
 }
@@ -88,10 +89,9 @@ pub(super) async fn enter(
 /// Deletes an entry. After an error or a cancellation, that continues in the background.
 pub(super) async fn leave(session: &Session, entry: QueueEntry) -> Result<(), Error> {
     let contender = Contender::new(session, Arc::clone(&entry.queue));
-    contender.with(|state| {
-        state.held.take_if(|held| *held == entry.create_revision);
-        state.released = state.released.max(entry.create_revision);
-    });
+    contender.with(|state| state.release(entry.create_revision));
+
+    // If the delete below fails or is cancelled, `deleted` is dropped, and this task takes over.
     let (deleted, confirmation) = oneshot::channel();
     let create_revision = entry.create_revision;
     tokio::spawn(async move {
@@ -99,6 +99,7 @@ pub(super) async fn leave(session: &Session, entry: QueueEntry) -> Result<(), Er
             let _ = contender.queue.deadline.limit(contender.clean_up(create_revision)).await;
         }
     });
+
     entry.delete().await?;
     let _ = deleted.send(());
     Ok(())
@@ -116,11 +117,24 @@ impl Contender {
         let new = Outcome::new(None);
         let (outcome, receiver) = self.with(|state| {
             state.is_resumed = true;
-            state.resumable.take_if(|(other, _)| other != value);
-            let (_, outcome) = state.resumable.get_or_insert_with(|| (value.clone(), new.clone()));
-            (outcome.clone(), outcome.subscribe())
+
+            // A call with another value needs an attempt of its own, which writes that value.
+            let outcome = match &state.resumable {
+                Some(current) if current.value == *value => current.outcome.clone(),
+                _ => {
+                    state.resumable =
+                        Some(Resumable { value: value.clone(), outcome: new.clone() });
+                    new.clone()
+                }
+            };
+
+            // Subscribe under the lock, so that `unattended` cannot miss this caller.
+            let receiver = outcome.subscribe();
+            (outcome, receiver)
         });
-        if outcome.same_channel(&new) {
+
+        let is_new = outcome.same_channel(&new);
+        if is_new {
             let this = Arc::clone(self);
             let value = value.clone();
             tokio::spawn(async move { this.queue.deadline.limit(this.attempt(value, new)).await });
@@ -128,13 +142,16 @@ impl Contender {
         (outcome, receiver)
     }
 
+    /// Joins the queue, waits for the turn, and publishes the result. Once no caller is left, it
+    /// deletes the entry, unless a caller has claimed it.
     async fn attempt(self: &Arc<Self>, value: Option<Bytes>, outcome: Outcome) {
         let mut unattended = std::pin::pin!(self.unattended(&outcome));
         let _writer = tokio::select! {
             writer = self.lock_writer() => writer,
             () = &mut unattended => return,
         };
-        // This write is never cancelled: the cleanup must not overtake it.
+
+        // This write continues even if all callers leave, because the cleanup must not overtake it.
         let (entry, header) = match self.queue.join(value.as_deref()).await {
             Ok(joined) => joined,
             Err(error) => {
@@ -145,6 +162,9 @@ impl Contender {
                 return unattended.await;
             }
         };
+
+        // `wait` never completes. After the result is published, the cleanup has to wait until the
+        // callers have had their chance to claim the entry.
         let wait = async {
             let header = match header {
                 Some(header) => Ok(header),
@@ -157,6 +177,7 @@ impl Contender {
             () = wait => {}
             () = unattended => {}
         }
+
         self.clean_up(entry.create_revision).await;
     }
 
@@ -164,9 +185,15 @@ impl Contender {
     async fn unattended(&self, outcome: &Outcome) {
         loop {
             outcome.closed().await;
+
+            // The attempt stays resumable until a whole `RESUME_TIME` has passed without a call.
             let is_over = self.with(|state| {
-                if state.can_resume(outcome) && !std::mem::take(&mut state.is_resumed) {
-                    state.retire(outcome);
+                if state.can_resume(outcome) {
+                    if state.is_resumed {
+                        state.is_resumed = false;
+                    } else {
+                        state.retire(outcome);
+                    }
                 }
                 !state.can_resume(outcome) && outcome.is_closed()
             });
@@ -182,13 +209,19 @@ impl Contender {
         if self.with(|state| state.held == Some(create_revision)) {
             return;
         }
+
         let entry = QueueEntry { queue: Arc::clone(&self.queue), create_revision };
-        while !matches!(timeout(DELETE_TIMEOUT, entry.delete()).await, Ok(Ok(()))) {
+        loop {
+            let is_deleted = matches!(timeout(DELETE_TIMEOUT, entry.delete()).await, Ok(Ok(())));
+            if is_deleted {
+                return;
+            }
             sleep(BACKOFF).await;
         }
     }
 
-    /// Deletes the key whenever it appears without a caller.
+    /// A write with an unknown outcome may create the key much later. So this task deletes the key
+    /// whenever it appears without a holder, until it has not changed for [`LATE_WRITE_TIME`].
     fn start_sweeper(self: &Arc<Self>) {
         let this = Arc::clone(self);
         let sweeper = tokio::spawn(async move {
@@ -204,8 +237,10 @@ impl Contender {
                 }
             }
         });
-        // The caller is the writer, so the previous sweeper has no delete in flight.
-        if let Some(previous) = self.with(|state| state.sweeper.replace(sweeper.abort_handle())) {
+
+        // The caller has locked `writer`, so the previous sweeper has no delete in flight.
+        let previous = self.with(|state| state.sweeper.replace(sweeper.abort_handle()));
+        if let Some(previous) = previous {
             previous.abort();
         }
     }
@@ -228,6 +263,8 @@ impl Drop for Contender {
         let mut all = self.lock();
         let Some(state) = all.get_mut(&self.queue.key) else { return };
         state.users -= 1;
+
+        // A held entry has no `Contender`, but a later cleanup must know that it is held.
         if state.users == 0 && state.held.is_none() {
             all.remove(&self.queue.key);
         }
@@ -235,15 +272,40 @@ impl Drop for Contender {
 }
 
 impl State {
-    fn can_resume(&self, outcome: &Outcome) -> bool {
-        self.resumable.as_ref().is_some_and(|(_, current)| current.same_channel(outcome))
+    /// Gives the result of an attempt to a caller. Returns `None` if the caller needs a new attempt.
+    fn claim(&mut self, outcome: &Outcome, result: Finished) -> Result<Option<Turn>, Error> {
+        self.retire(outcome);
+        let (entry, header) = result.unwrap_or(Err(Error::SessionExpired))?;
+
+        // The attempt has found an entry that a caller has released, and that is being deleted.
+        if entry.create_revision == self.released {
+            return Ok(None);
+        }
+
+        self.held = Some(entry.create_revision);
+        Ok(Some(Turn::new(entry, header)))
     }
 
+    fn release(&mut self, create_revision: i64) {
+        if self.held == Some(create_revision) {
+            self.held = None;
+        }
+        self.released = self.released.max(create_revision);
+    }
+
+    fn can_resume(&self, outcome: &Outcome) -> bool {
+        self.resumable.as_ref().is_some_and(|current| current.outcome.same_channel(outcome))
+    }
+
+    /// Keeps further calls from resuming this attempt.
     fn retire(&mut self, outcome: &Outcome) {
-        self.resumable.take_if(|(_, current)| current.same_channel(outcome));
+        if self.can_resume(outcome) {
+            self.resumable = None;
+        }
     }
 }
 
+/// Whether a write that has failed with this error may have been applied, or may still be.
 fn may_have_effect(error: &Error) -> bool {
     use Code::{InvalidArgument, NotFound, PermissionDenied, Unauthenticated};
     let is_rejected = matches!(

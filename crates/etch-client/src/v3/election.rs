@@ -74,7 +74,8 @@ impl<'a> Election<'a> {
     /// [`Error::SessionExpired`] if the session is no longer the leader; otherwise the error of the request.
     pub async fn proclaim(&self, value: &[u8]) -> Result<(), Error> {
         self.session.deadline.check()?;
-        if self.turn.entry.put(value).await? { Ok(()) } else { Err(Error::SessionExpired) }
+        let is_leader = self.turn.entry.put(value).await?;
+        if is_leader { Ok(()) } else { Err(Error::SessionExpired) }
     }
 
     /// Gives up the leadership, so that the next session becomes the leader.
@@ -115,6 +116,7 @@ impl<'a> Election<'a> {
     }
 }
 
+/// The state of [`Election::leaders`].
 struct Observer {
     client: Client,
     prefix: String,
@@ -124,11 +126,15 @@ struct Observer {
 
 impl Observer {
     async fn next(&mut self) -> Result<KeyValue, Error> {
-        if let Some(event) = self.changes.try_next().await?
+        // A put of the leader's key is a new value from the same leader.
+        let change = self.changes.try_next().await?;
+        if let Some(event) = change
             && event.r#type() == EventType::Put
         {
             return Ok(event.kv.unwrap_or_default());
         }
+
+        // The leader's key was deleted, or no watch is running. Find the current leader.
         loop {
             let found = self.client.range(oldest(&self.prefix)).await?;
             if let Some(leader) = found.kvs.first() {
@@ -138,6 +144,8 @@ impl Observer {
                 self.changes = events.try_flatten().boxed();
                 return Ok(leader.clone());
             }
+
+            // Nobody leads, so wait for the first candidate.
             let candidates = op::watch_prefix(&self.prefix, 0);
             wait_for_event(watch_after(&self.client, candidates, &found), EventType::Put).await?;
         }

@@ -45,7 +45,8 @@ impl Client {
             ..FindRequest::default()
         };
 
-        let (mut pages, mut names) = (FindPages::new(client, request), Vec::new());
+        let mut pages = FindPages::new(client, request);
+        let mut names = Vec::new();
         loop {
             let entries = match pages.next().await {
                 Ok(Some(entries)) => entries,
@@ -55,6 +56,8 @@ impl Client {
                 }
                 Err(error) => return Err(error),
             };
+
+            // The directory itself matches if its own name is hidden, but it is not under itself.
             let paths = entries.iter().map(|entry| String::from_utf8_lossy(&entry.key));
             names.extend(paths.filter(|path| path != directory).map(|path| path.into_owned()));
         }
@@ -76,7 +79,8 @@ impl Client {
         })
     }
 
-    /// Returns a client to which members show hidden names. To others, they silently show none.
+    /// Returns a client that members treat as root of v2; `None` if this user is not root. Members
+    /// show hidden names only to root, and give others an empty list instead of an error.
     async fn as_root_of_v2(&self) -> Result<Option<Self>, Error> {
         let v2_user = self.as_v2_user()?;
         let Some(v2) = unless_refused(v2_user.rights(true).await)?.v2 else { return Ok(None) };
@@ -84,6 +88,7 @@ impl Client {
             return Ok(v2.is_root.then_some(v2_user));
         }
 
+        // While v2 auth is off, the user's rights in v3 decide.
         let v3 = unless_refused(self.rights(false).await)?.v3.unwrap_or_default();
         Ok(v3.is_root.then(|| self.clone()))
     }
@@ -94,6 +99,7 @@ fn unless_refused<T: Default>(outcome: Result<Option<T>, Error>) -> Result<T, Er
     match outcome {
         Err(error) if error.is_passing() || error.kind() == ErrorKind::Timeout => Err(error),
         Err(error @ Error::DeadlineExceeded { .. }) => Err(error),
-        outcome => Ok(outcome.ok().flatten().unwrap_or_default()),
+        Ok(Some(response)) => Ok(response),
+        Ok(None) | Err(_) => Ok(T::default()),
     }
 }

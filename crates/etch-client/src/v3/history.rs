@@ -112,7 +112,8 @@ impl Client {
         self.with_metadata("etch-cause", "revert".to_owned())
     }
 
-    /// The v2 tree has its own users, who send their password with each request.
+    /// Returns a client for requests about the v2 keys if `is_v2` is set, and otherwise a clone. v2
+    /// has its own users, who send their password with each request.
     pub(super) fn for_store(&self, is_v2: bool) -> Self {
         match self.credentials() {
             Some(crate::Credentials { user, password }) if is_v2 => {
@@ -134,6 +135,9 @@ impl Client {
             Err(error) if is_unknown(&error) => {}
             response => return response.map(Some),
         }
+
+        // A cluster may mix etch with Go's etcd. `None` means that every endpoint lacks the method,
+        // so another error takes precedence.
         let mut outcome = Ok(None);
         for endpoint in self.endpoints() {
             match self.only(&endpoint).call(path, Repeat::Freely, request.clone()).await {

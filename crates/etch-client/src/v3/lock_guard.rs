@@ -58,7 +58,10 @@ impl Client {
         }
     }
 
-    /// Revoking the lease is all the cleanup that this needs: it also fails a write in flight.
+    /// Joins the queue with a new session. Returns a header too if the entry is at the front.
+    ///
+    /// After an error or a cancellation, revoking the lease is all the cleanup that is needed. It
+    /// deletes the key, and makes a write that is still in flight fail.
     async fn enqueue(
         &self,
         name: &str,
@@ -122,8 +125,10 @@ impl OwnedSession {
 
 impl Drop for OwnedSession {
     fn drop(&mut self) {
-        if let (Some(session), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current())
-        {
+        let Some(session) = self.0.take() else { return };
+
+        // Outside a runtime, no request can be sent. The lease then expires after its TTL.
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(session.close());
         }
     }

@@ -78,8 +78,11 @@ impl Client {
             // The database also contains the v2 keys. The v2 API has no auth tokens, so the member needs the user's
             // name and password to check whether the user may read these keys.
             let header = credentials.header();
-            opening.metadata.extend(header.to_str().map(|text| ("authorization", text.to_owned())));
+            if let Ok(text) = header.to_str() {
+                opening.metadata.push(("authorization", text.to_owned()));
+            }
         }
+
         let (member, stream) = self.open(&opening).await?;
         let endpoint = member.name.clone();
         Ok(Snapshot { endpoint, stream })

@@ -17,7 +17,7 @@ use super::client::Task;
 use super::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use super::mvccpb::KeyValue;
 use super::mvccpb::event::EventType;
-use super::{Client, Error, Event, Watcher, op};
+use super::{Client, Error, Event, WatchResponse, Watcher, op};
 use crate::debug::debug_only;
 
 /// The interval before the keys are listed again.
@@ -61,8 +61,12 @@ impl Client {
     /// Fails if the keys cannot be read.
     pub async fn mirror(&self, prefix: impl AsRef<[u8]>) -> Result<Mirror, Error> {
         let prefix = op::owned(prefix);
+
+        // The listing is certain to contain only the changes made before it began.
         let (confirmations, confirmed_at) = watch::channel(Instant::now());
         let (sender, states) = watch::channel(Ok(Arc::new(load(self, &prefix).await?)));
+
+        // The follower runs until it fails, or until the last clone of the mirror is dropped.
         let follower =
             Follower { client: self.with_time_limit(None), prefix, sender, confirmations };
         tokio::spawn(async move {
@@ -102,19 +106,27 @@ impl Mirror {
         mut condition: impl FnMut(&MirrorState) -> bool,
     ) -> Result<Arc<MirrorState>, Error> {
         let mut states = self.states.clone();
-        let found = states.wait_for(|state| state.as_deref().map_or(true, &mut condition)).await;
+        let ends_wait = |published: &Published| match published {
+            Ok(state) => condition(state),
+            Err(_) => true,
+        };
+        let found = states.wait_for(ends_wait).await;
         found.map_err(|_| Status::aborted("the mirror's runtime has shut down"))?.clone()
     }
 }
 
+/// Lists the keys at one revision. Starts over if that revision is compacted between two pages.
 async fn load(client: &Client, prefix: &[u8]) -> Result<MirrorState, Error> {
     loop {
         let pages = client.pages(op::get_prefix(prefix));
         let listing = pages.try_fold(MirrorState::default(), async |mut state, page| {
             state.revision = page.header.unwrap_or_default().revision;
-            page.kvs.into_iter().for_each(|pair| insert(&mut state, pair));
+            for pair in page.kvs {
+                insert(&mut state, pair);
+            }
             Ok(state)
         });
+
         match listing.await {
             Err(error) if error.is_compacted() => tokio::time::sleep(RELOAD_BACKOFF).await,
             listing => return listing,
@@ -132,18 +144,31 @@ struct Follower {
 
 /// The result of a comparison with the cluster.
 enum Comparison {
-    /// At `revision`, the mirror has all changes made before `time`.
-    CurrentAt {
-        revision: i64,
-        time: Instant,
-    },
+    Matches(Confirmation),
+    /// The cluster has other pairs, or no longer has the mirror's revision.
     Diverged,
 }
 
+/// Once the mirror has reached `revision`, it has all changes made before `time`.
+#[derive(Clone, Copy)]
+struct Confirmation {
+    revision: i64,
+    time: Instant,
+}
+
+/// What [`Follower::follow`] waits for.
+enum Wakeup {
+    Response(WatchResponse),
+    ComparisonDue,
+    Compared(Result<Comparison, Error>),
+}
+
 impl Follower {
+    /// Follows the watch, and lists the keys again whenever that is not enough.
     async fn maintain(&self) -> Result<Infallible, Error> {
         loop {
             self.follow().await?;
+
             let (began, state) = loop {
                 tokio::time::sleep(RELOAD_BACKOFF).await;
                 let began = Instant::now();
@@ -152,6 +177,8 @@ impl Follower {
                     state => break (began, state?),
                 }
             };
+
+            // Publish the state first, or a reader would take the old state for confirmed.
             drop(self.sender.send(Ok(Arc::new(state))));
             self.confirmations.send_replace(began);
         }
@@ -160,50 +187,69 @@ impl Follower {
     /// Applies events until the keys have to be listed again.
     async fn follow(&self) -> Result<(), Error> {
         let mut watcher = self.watch()?;
+        let mut was_created = false;
         let mut compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
-        let (mut comparing, mut target) = (None, None);
-        let (mut was_created, mut times_behind) = (false, 0);
+        let mut comparing = None;
+        let mut pending_confirmation = None;
+        let mut times_behind = 0;
+
         while times_behind < BEHIND_MAX {
             let is_comparing = comparing.is_some();
-            tokio::select! {
-                            response = watcher.next() => {
-                                let response = response?;
-                                if response.compact_revision > 0 || response.is_history_changed() {
-                                    break;
-                                }
-                                if let Some(error) = response.error() {
-            return Err(error);
-            }
-                                if response.created && std::mem::replace(&mut was_created, true) {
-                                    compare_at = compare_at.min(self.due(RECONNECT_BYTES_PER_SECOND)?);
-                                    comparing = None;
-                                }
-                                if !response.events.is_empty() {
-                                    self.apply(response.events);
-                                    times_behind = 0;
-                                }
-                            }
-                            () = sleep_until(compare_at.into()), if !is_comparing => {
-                                let (client, range) = (self.client.for_background(), op::get_prefix(&self.prefix));
-                                comparing = Some(Task::spawn(compare(client, range, self.state()?)));
-                            }
-                            Some(comparison) = OptionFuture::from(comparing.as_mut()) => {
-                                comparing = None;
-                                compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
-                                match comparison {
-                                    Ok(Comparison::CurrentAt { revision, time }) => {
-                                        target = Some((revision, time));
-                                        times_behind += 1;
-                                    }
-                                    Ok(Comparison::Diverged) => break,
-                                    // The mirror stays unconfirmed until the next comparison.
-                                    Err(_) => {}
-                                }
-                            }
+            let wakeup = tokio::select! {
+                response = watcher.next() => Wakeup::Response(response?),
+                () = sleep_until(compare_at.into()), if !is_comparing => Wakeup::ComparisonDue,
+                Some(outcome) = OptionFuture::from(comparing.as_mut()) => Wakeup::Compared(outcome),
+            };
+
+            match wakeup {
+                Wakeup::Response(response) => {
+                    // Events cannot bridge a compaction or a restore. Any other error is final.
+                    if response.compact_revision > 0 || response.is_history_changed() {
+                        break;
+                    }
+                    if let Some(error) = response.error() {
+                        return Err(error);
+                    }
+
+                    // A reconnect may lead to another history, so start a new comparison soon.
+                    if response.created && was_created {
+                        compare_at = compare_at.min(self.due(RECONNECT_BYTES_PER_SECOND)?);
+                        comparing = None;
+                    }
+                    was_created |= response.created;
+
+                    if !response.events.is_empty() {
+                        self.apply(response.events);
+                        times_behind = 0;
+                    }
+                }
+                Wakeup::ComparisonDue => {
+                    let client = self.client.for_background();
+                    let range = op::get_prefix(&self.prefix);
+                    comparing = Some(Task::spawn(compare(client, range, self.state()?)));
+                }
+                Wakeup::Compared(outcome) => {
+                    comparing = None;
+                    compare_at = self.due(COMPARE_BYTES_PER_SECOND)? + COMPARE_INTERVAL;
+                    match outcome {
+                        Ok(Comparison::Matches(confirmation)) => {
+                            pending_confirmation = Some(confirmation);
+                            times_behind += 1;
                         }
+                        Ok(Comparison::Diverged) => break,
+                        // The mirror stays unconfirmed until the next comparison.
+                        Err(_) => {}
+                    }
+                }
+            }
+
+            // A comparison may have seen changes whose events are still on their way.
             let reached = self.state()?.revision;
-            if let Some((_, time)) = target.take_if(|(revision, _)| *revision <= reached) {
-                self.confirmations.send_replace(time);
+            if let Some(confirmation) = pending_confirmation
+                && confirmation.revision <= reached
+            {
+                self.confirmations.send_replace(confirmation.time);
+                pending_confirmation = None;
                 times_behind = 0;
             }
         }
@@ -218,7 +264,8 @@ impl Follower {
         Ok(self.client.watch(request).after_newest(state.revision, newest))
     }
 
-    /// The time after which reading all keys once more keeps to this average rate.
+    /// Returns the earliest time for reading all keys again, so that these reads average at most
+    /// `bytes_per_second`.
     fn due(&self, bytes_per_second: u64) -> Result<Instant, Error> {
         let bytes: u64 = self.state()?.keys.values().map(|pair| pair.encoded_len() as u64).sum();
         Ok(Instant::now() + Duration::from_secs(bytes / bytes_per_second))
@@ -228,11 +275,13 @@ impl Follower {
         self.sender.borrow().clone()
     }
 
+    /// Publishes all events of a response at once, so that no reader sees a part of a transaction.
     fn apply(&self, events: Vec<Event>) {
         self.sender.send_modify(|published| {
             let Ok(state) = published.as_mut().map(Arc::make_mut) else { return };
             for event in events {
-                let (kind, pair) = (event.r#type(), event.kv.unwrap_or_default());
+                let kind = event.r#type();
+                let pair = event.kv.unwrap_or_default();
                 state.revision = pair.mod_revision;
                 match kind {
                     EventType::Put => insert(state, pair),
@@ -243,14 +292,17 @@ impl Follower {
     }
 }
 
-/// Compares the values too: another history can have the same keys and revisions, and a proxy hides
-/// the reconnect. A progress notification would not do, because it may come without a quorum.
+/// Compares the mirror's state with the cluster. That includes the values, because another history
+/// can have the same keys and revisions, and a proxy hides the reconnect. A progress notification
+/// would not confirm the state, because a member may send it without a quorum.
 async fn compare(
     client: Client,
     range: RangeRequest,
     state: Arc<MirrorState>,
 ) -> Result<Comparison, Error> {
     let time = Instant::now();
+
+    // Ask for the cluster's revision, and whether a key was written after the mirror's revision.
     let min_mod_revision = state.revision + 1;
     let newer = RangeRequest { min_mod_revision, limit: 1, keys_only: true, ..range.clone() };
     let newer = client.range(newer).await?;
@@ -258,18 +310,28 @@ async fn compare(
     if present < state.revision {
         return Ok(Comparison::Diverged);
     }
-    // The revision of a quiet mirror may be compacted.
+
+    // If no key has changed, the mirror is current, but its old revision may be compacted. So read
+    // at the present revision. Otherwise read at the mirror's revision, and let it catch up later.
     let is_quiet = newer.kvs.is_empty() && usize::try_from(newer.count) == Ok(state.keys.len());
-    let (read_at, revision) =
-        if is_quiet { (present, state.revision) } else { (state.revision, present) };
+    let read_at = if is_quiet { present } else { state.revision };
+    let revision = if is_quiet { state.revision } else { present };
+    let confirmation = Confirmation { revision, time };
+
+    // The pages and the map are both in key order, so each page must equal the map's next pairs.
     let mut pages = client.pages(RangeRequest { revision: read_at, ..range });
     let mut own = state.keys.values();
     loop {
         match pages.try_next().await {
-            Ok(Some(page)) if own.by_ref().take(page.kvs.len()).eq(&page.kvs) => {}
-            Ok(None) if own.len() == 0 => return Ok(Comparison::CurrentAt { revision, time }),
+            Ok(Some(page)) => {
+                let is_equal = own.by_ref().take(page.kvs.len()).eq(&page.kvs);
+                if !is_equal {
+                    return Ok(Comparison::Diverged);
+                }
+            }
+            Ok(None) if own.len() == 0 => return Ok(Comparison::Matches(confirmation)),
             Err(error) if !error.is_compacted() => return Err(error),
-            Ok(_) | Err(_) => return Ok(Comparison::Diverged),
+            Ok(None) | Err(_) => return Ok(Comparison::Diverged),
         }
     }
 }

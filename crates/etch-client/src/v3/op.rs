@@ -19,7 +19,10 @@ pub fn get(key: impl AsRef<[u8]>) -> RangeRequest {
 /// Reads all keys with a prefix; an empty prefix means all keys.
 pub fn get_prefix(prefix: impl AsRef<[u8]>) -> RangeRequest {
     let prefix = prefix.as_ref();
-    RangeRequest { range_end: prefix_end(prefix).into(), ..get(prefix.max(&[0])) }
+
+    // A request needs a key, so the range of all keys begins at the smallest one.
+    let first = if prefix.is_empty() { &[0] } else { prefix };
+    RangeRequest { range_end: prefix_end(prefix).into(), ..get(first) }
 }
 
 /// Writes one key.

@@ -30,25 +30,28 @@ impl Client {
     /// The stream ends with an error if that revision is compacted meanwhile
     /// ([`Error::is_compacted`]), or if the request asks for another order.
     pub fn pages(&self, request: RangeRequest) -> BoxStream<'static, Result<RangeResponse, Error>> {
-        let (limit, keys_max) = match request.limit {
-            limit @ 1.. => (limit, limit),
-            _ => (FIRST_PAGE_KEYS, PAGE_KEYS_MAX),
-        };
+        let has_limit = request.limit > 0;
+        let limit = if has_limit { request.limit } else { FIRST_PAGE_KEYS };
+        let keys_max = if has_limit { request.limit } else { PAGE_KEYS_MAX };
         let first = Some((self.clone(), RangeRequest { limit, ..request }));
 
         let pages = stream::try_unfold(first, move |next| async move {
             let Some((client, mut request)) = next else { return Ok(None) };
             let mut page = client.page(&mut request).await?;
 
+            // All pages are read at the revision of the first one. A member puts its current
+            // revision into the header, so that is replaced.
             let header = page.header.get_or_insert_default();
             if request.revision <= 0 {
                 request.revision = header.revision;
             }
             header.revision = request.revision;
 
-            let Some(last) = page.kvs.last().filter(|_| page.more) else {
-                return Ok(Some((page, None)));
+            let last = match page.kvs.last() {
+                Some(last) if page.more => last,
+                _ => return Ok(Some((page, None))),
             };
+
             // The lowest key after the last one is that key with a zero byte at its end.
             request.key = [&last.key[..], &[0]].concat().into();
             let bytes = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).sum();
@@ -65,12 +68,14 @@ impl Client {
         }
 
         loop {
+            // A page with one key cannot be made smaller, so it may have any size.
             let bytes_max = if request.limit > 1 { PAGE_MAX_BYTES } else { usize::MAX };
             match self.with_response_limit(bytes_max).range(request.clone()).await {
                 Err(error) if error.is_too_large() && request.limit > 1 => {
                     request.limit = (request.limit / SHRINKAGE).max(1);
                 }
-                // This member has to catch up with the one that sent the earlier pages.
+                // This member lags behind the one that sent the earlier pages. A linearizable read
+                // waits until it has caught up.
                 Err(error) if request.serializable && error.is(Reason::FutureRevision) => {
                     request.serializable = false;
                 }

@@ -45,8 +45,9 @@ pub(super) struct QueueEntry {
 pub(super) struct Turn {
     pub(super) entry: QueueEntry,
     /// The header of a response that showed the entry at the front. Its revision is a lock's fencing
-    /// token, as in Go: it precedes the entry's deletion, and the next holder's cannot.
+    /// token, as in Go. That revision is before the entry's deletion, so the next holder's is higher.
     pub(super) header: ResponseHeader,
+    /// When `monitor` found that the entry was gone.
     deleted_at: watch::Sender<Option<Instant>>,
     monitor: OnceLock<OwnedTask<()>>,
 }
@@ -76,16 +77,25 @@ impl Queue {
             .or_else(oldest(&self.prefix));
         let response = txn.commit(&self.client).await?;
         let header = response.header.unwrap_or_default();
+
+        // In both branches, the first operation is about the session's key, and the second reads
+        // the oldest key. If the first one was the put, the transaction's revision created the key.
         let pair = |position: usize| match &response.responses.get(position)?.response {
             Some(Response::Range(range)) => range.kvs.first(),
             _ => None,
         };
-        let create_revision = pair(0).map_or(header.revision, |own| own.create_revision);
+        let existing = pair(0);
+        let front = pair(1);
+        let create_revision = existing.map_or(header.revision, |own| own.create_revision);
         let entry = QueueEntry { queue: Arc::clone(self), create_revision };
-        if let Some(value) = value.filter(|value| pair(0).is_some_and(|own| own.value != value)) {
+
+        if let Some(value) = value
+            && existing.is_some_and(|own| own.value != value)
+        {
             entry.put(value).await?;
         }
-        let is_first = pair(1).is_none_or(|first| first.create_revision == create_revision);
+
+        let is_first = front.is_none_or(|front| front.create_revision == create_revision);
         Ok((entry, is_first.then_some(header)))
     }
 
@@ -99,6 +109,7 @@ impl Queue {
                 if found != known {
                     return found;
                 }
+
                 let watcher = watch_after(&self.client, op::watch(&self.key, 0), &own);
                 if let Ok(Some(found)) = wait_for_event(watcher, awaited).await {
                     return found;
@@ -119,6 +130,9 @@ impl QueueEntry {
             max_create_revision: self.create_revision,
             ..oldest(prefix)
         };
+
+        // The previous key's session may leave without having had its turn. So read the queue again
+        // after each deletion.
         loop {
             let mut found = client.range(own_and_previous.clone()).await?;
             let header = found.header.unwrap_or_default();
@@ -126,6 +140,7 @@ impl QueueEntry {
                 return Err(Error::SessionExpired);
             }
 
+            // `watch_after` needs exactly the pairs of the watched range, which is the previous key.
             found.kvs.remove(0);
             let Some(previous) = found.kvs.first() else { return Ok(header) };
             let watcher = watch_after(client, op::watch(&previous.key, 0), &found);
@@ -163,7 +178,11 @@ impl Turn {
 
     pub(super) fn deadline(&self) -> std::time::Instant {
         let of_lease = self.entry.queue.deadline.time();
-        self.deleted_at.borrow().map_or(of_lease, |time| time.min(of_lease)).into_std()
+        let deadline = match *self.deleted_at.borrow() {
+            Some(deleted_at) => deleted_at.min(of_lease),
+            None => of_lease,
+        };
+        deadline.into_std()
     }
 
     /// The first call starts the watch, so that a short critical section does not pay for one.
@@ -177,6 +196,7 @@ impl Turn {
                 }
             })
         });
+
         let mut deleted_at = self.deleted_at.subscribe();
         tokio::select! {
             _ = deleted_at.wait_for(Option::is_some) => {}
@@ -198,7 +218,7 @@ pub(super) fn watch_after(
 }
 
 /// Returns the create revision in the first event of this type, or `None` if the watch is cancelled
-/// before, for example by a compaction.
+/// first, for example by a compaction.
 pub(super) async fn wait_for_event(
     mut watcher: Watcher,
     awaited: EventType,
@@ -206,12 +226,16 @@ pub(super) async fn wait_for_event(
     loop {
         let response = watcher.next().await?;
         let event = response.events.into_iter().find(|event| event.r#type() == awaited);
-        if event.is_some() || response.canceled {
-            return Ok(event.map(|event| event.kv.unwrap_or_default().create_revision));
+        if let Some(event) = event {
+            return Ok(Some(event.kv.unwrap_or_default().create_revision));
+        }
+        if response.canceled {
+            return Ok(None);
         }
     }
 }
 
+/// Reads the key at the front of a queue.
 pub(super) fn oldest(prefix: &str) -> RangeRequest {
     RangeRequest {
         limit: 1,

@@ -64,6 +64,9 @@ impl Client {
     /// [`Error::Unsent`], with a message that says where the member's URLs lead.
     pub async fn reach_member(&self, member: &Member, members: &[Member]) -> Result<Self, Error> {
         let MemberUrls { own, guessed, shared } = member_urls(member, members);
+
+        // The URLs are in this order: own, guessed, shared, and then the client's other endpoints.
+        // So the position of a URL tells its kind.
         let preferred = own.len() + guessed.len();
         let advertised = [own.clone(), guessed, shared].concat();
         let mut urls = advertised.clone();
@@ -90,25 +93,7 @@ impl Client {
         // It is normal that the client's endpoints lead to other members, so the error omits them.
         mismatches.retain(|(position, _)| *position < advertised.len());
         mismatches.sort_by_key(|(position, _)| *position);
-        let leads_elsewhere = mismatches
-            .iter()
-            .any(|it| matches!(it.1, Mismatch::OtherMember(_) | Mismatch::OtherCluster));
-        let (mut reasons, mut fault) = (Vec::new(), Fault::Other);
-        for (position, mismatch) in mismatches {
-            match mismatch {
-                Mismatch::Failed(error) if position < own.len() => return Err(error),
-                Mismatch::Failed(error) => {
-                    fault = fault.min(error.fault());
-                    reasons.push(format!("{}: {}", urls[position], error.root_cause()));
-                }
-                _ => reasons.push(mismatch.describe(&urls[position])),
-            }
-        }
-        if reasons.is_empty() {
-            reasons.push("the member advertises no client URL".to_owned());
-        }
-        let failure = if leads_elsewhere { Failure::WrongMember } else { Failure::Dial };
-        Err(Error::Unsent(failure(fault.saying(reasons.join("; ")))))
+        Err(unreached(mismatches, &urls, own.len()))
     }
 
     /// Whether `member` advertises a client URL that no other of `members` advertises, and that is
@@ -149,6 +134,38 @@ impl Client {
         identity::confirm(id, &ids(members), identify, known_members).await?;
         Ok(client)
     }
+}
+
+/// Returns the error for a member that was not reached. Each mismatch has the position of its URL in
+/// `urls`, which begins with the member's `own_count` own URLs.
+fn unreached(
+    mismatches: Vec<(usize, Mismatch<Error>)>,
+    urls: &[String],
+    own_count: usize,
+) -> Error {
+    let leads_elsewhere = mismatches
+        .iter()
+        .any(|(_, mismatch)| matches!(mismatch, Mismatch::OtherMember(_) | Mismatch::OtherCluster));
+
+    let mut reasons = Vec::new();
+    let mut fault = Fault::Other;
+    for (position, mismatch) in mismatches {
+        match mismatch {
+            // No other member advertises this URL, so its error is the member's.
+            Mismatch::Failed(error) if position < own_count => return error,
+            Mismatch::Failed(error) => {
+                fault = fault.min(error.fault());
+                reasons.push(format!("{}: {}", urls[position], error.root_cause()));
+            }
+            _ => reasons.push(mismatch.describe(&urls[position])),
+        }
+    }
+    if reasons.is_empty() {
+        reasons.push("the member advertises no client URL".to_owned());
+    }
+
+    let failure = if leads_elsewhere { Failure::WrongMember } else { Failure::Dial };
+    Error::Unsent(failure(fault.saying(reasons.join("; "))))
 }
 
 fn ids(members: &[Member]) -> Vec<u64> {
