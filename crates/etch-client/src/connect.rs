@@ -1,7 +1,7 @@
 //! Opens connections: over TCP or a unix socket, with TLS if the scheme requires it, and through an HTTP proxy if one
 //! is set.
 //!
-//! Owns:       nothing; connections belong to the pool of hyper.
+//! Owns:       nothing; connections belong to tonic's channels, or to hyper's pool for v2.
 //! Invariants: if a connection cannot be opened, the request was not sent, and the [`Failure`] says so.
 
 #[cfg(not(feature = "tls"))]
@@ -60,21 +60,27 @@ pub(crate) struct Dialer {
 }
 
 impl Dialer {
+    /// Opens a connection for a URI from [`Endpoint::uri`], or from a redirect.
     pub(crate) async fn connect(&self, uri: &Uri) -> Result<Stream, Failure> {
         let host = uri.host().unwrap_or_default();
         let scheme = uri.scheme_str().unwrap_or_default();
+
+        // A unix socket has no host name, so TLS uses `localhost` as the server's name.
         if scheme.starts_with("unix") {
             let io = self.unix(host).await?;
             return self.finish(io, "localhost", scheme == "unixs", false).await;
         }
+
         let is_tls = scheme == "https";
         let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         let Some(hop) = self.http_proxy.hop(uri) else {
             let io = Box::new(self.tcp(host, port).await?);
             return self.finish(io, host, is_tls, false).await;
         };
+
         let hop = hop.map_err(|text| Failure::Dial(Fault::Other.saying(text)))?;
         let mut io = self.tcp(&hop.host, hop.port).await?;
+
         // A proxy can forward HTTP/1.1 requests itself. For TLS and HTTP/2 it has to forward bytes through a tunnel.
         let needs_tunnel = is_tls || self.is_http2;
         if needs_tunnel {
@@ -110,6 +116,7 @@ impl Dialer {
         outcome.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
+    /// Adds TLS to an open connection if `is_tls` is set.
     async fn finish(
         &self,
         io: Box<dyn Io>,
@@ -129,7 +136,7 @@ fn address(host: &str, port: u16) -> Address {
     Address { host: gourl::Url::split(host).hostname(), port }
 }
 
-/// Disables Nagle's algorithm, because requests are small and wait for their answers. Enables keepalive, because a
+/// Disables Nagle's algorithm, because requests are small and wait for their responses. Enables keepalive, because a
 /// watch may wait for hours and has to notice if the other machine has disappeared.
 fn tune(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
@@ -146,14 +153,17 @@ async fn tunnel(io: &mut TcpStream, hop: &Hop, host: &str, port: u16) -> Result<
         request.push_str(&format!("Proxy-Authorization: {value}\r\n"));
     }
     request.push_str("\r\n");
+
     let failed = |error: io::Error| network_text::dial("tcp", &hop.host, &error);
     io.write_all(request.as_bytes()).await.map_err(failed)?;
+
+    // The response is read byte by byte, because the bytes after the empty line belong to the
+    // tunnelled connection.
     let mut reply = Vec::new();
-    // The response is read byte by byte, because the bytes after the empty line belong to the TLS
-    // connection.
     while !reply.ends_with(b"\r\n\r\n") && reply.len() < CONNECT_REPLY_MAX_BYTES {
         reply.push(io.read_u8().await.map_err(failed)?);
     }
+
     let reply = String::from_utf8_lossy(&reply);
     let status = reply.split_whitespace().nth(1).unwrap_or_default();
     if status == "200" {
@@ -173,7 +183,7 @@ pub(crate) struct Stream {
     /// Whether requests must contain the full URL, because a proxy forwards them.
     #[cfg_attr(not(feature = "v2"), expect(dead_code, reason = "only v2 uses HTTP/1.1"))]
     is_proxied: bool,
-    /// How many of the next bytes to write were already sent with the TLS handshake.
+    /// How many of the next bytes to write were already sent right after the TLS handshake.
     sent_ahead: usize,
     /// When the server's certificate expires; only for HTTP/1.1.
     #[cfg(feature = "tls")]
@@ -209,6 +219,7 @@ impl Write for Stream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        // The HTTP/2 library begins with the preface, which must not be sent a second time.
         if self.sent_ahead > 0 {
             let skipped = self.sent_ahead.min(bytes.len());
             self.sent_ahead -= skipped;

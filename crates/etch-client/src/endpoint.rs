@@ -49,6 +49,7 @@ impl Endpoint {
             None => Scheme::Http,
             Some(name) => Scheme::of(&url).ok_or_else(|| EndpointError::Scheme(name.to_owned()))?,
         };
+
         let Url { rest, host, path, .. } = url;
         if scheme.is_unix() {
             return Self::socket(scheme, text, rest);
@@ -58,12 +59,14 @@ impl Endpoint {
 
         // As in Go, a port alone means this machine.
         let is_port = host.strip_prefix(':').is_some_and(|port| port.parse::<u16>().is_ok());
-        let host = &if is_port { format!("localhost{host}") } else { host.to_owned() };
-        if host.starts_with(':') || Authority::from_str(host).is_err() {
+        let authority = if is_port { format!("localhost{host}") } else { host.to_owned() };
+        if authority.starts_with(':') || Authority::from_str(&authority).is_err() {
             return Err(EndpointError::Host(text.to_owned()));
         }
+
+        // The paths of the API, which are appended to this path, begin with a slash.
         let path = crate::escape::path(path.trim_end_matches('/').as_bytes());
-        Ok(Self { scheme, authority: host.to_owned(), path, text: text_without_extras })
+        Ok(Self { scheme, authority, path, text: text_without_extras })
     }
 
     fn socket(scheme: Scheme, text: &str, path: &str) -> Result<Self, EndpointError> {

@@ -50,11 +50,11 @@ impl Failure {
     #[must_use]
     pub fn fault(&self) -> Fault {
         match self {
-            Self::Dial(it)
-            | Self::Tls(it)
-            | Self::WrongMember(it)
-            | Self::Reset(it)
-            | Self::Broken(it) => it.fault,
+            Self::Dial(cause)
+            | Self::Tls(cause)
+            | Self::WrongMember(cause)
+            | Self::Reset(cause)
+            | Self::Broken(cause) => cause.fault,
             _ => Fault::Other,
         }
     }

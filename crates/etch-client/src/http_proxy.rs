@@ -57,11 +57,13 @@ impl HttpProxy {
     }
 
     fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Self {
+        // As in Go, the name in upper case takes precedence, and an empty value counts as unset.
         let either = |name: &str| {
             let found = variable(&name.to_ascii_uppercase()).filter(|value| !value.is_empty());
             found.or_else(|| variable(name).filter(|value| !value.is_empty()))
         };
         let hop = |name: &str| either(name).map(|url| parse(&url));
+
         let except = either("no_proxy").unwrap_or_default();
         let except = except.split(',').map(|entry| entry.trim().to_ascii_lowercase());
         Self {
@@ -72,17 +74,21 @@ impl HttpProxy {
         }
     }
 
-    /// Returns the proxy for a request; `None` if the request is sent directly.
+    /// Returns the proxy for a request, or the error in the proxy's URL; `None` if the request is
+    /// sent directly.
     pub(crate) fn hop(&self, uri: &Uri) -> Option<Result<&Hop, &String>> {
-        let hop = match uri.scheme_str() {
-            Some("http") => self.http.as_ref(),
-            Some("https") => self.https.as_ref(),
-            _ => None,
-        }?;
+        let (hop, default_port) = match uri.scheme_str() {
+            Some("http") => (self.http.as_ref()?, 80),
+            Some("https") => (self.https.as_ref()?, 443),
+            _ => return None,
+        };
+
         let host = uri.host().unwrap_or_default().to_ascii_lowercase();
-        let port =
-            uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
-        (self.is_always || !self.is_direct(&host, port)).then_some(hop.as_ref())
+        let port = uri.port_u16().unwrap_or(default_port);
+        if !self.is_always && self.is_direct(&host, port) {
+            return None;
+        }
+        Some(hop.as_ref())
     }
 
     fn is_direct(&self, host: &str, port: u16) -> bool {
@@ -100,9 +106,15 @@ enum Except {
     Everything,
     /// A network: an address and the length of its prefix in bits.
     Network(IpAddr, u32),
-    /// A domain that begins with a dot; whether the name without this dot also matches; and the
-    /// port, if only that port is meant.
-    Domain(String, bool, Option<u16>),
+    Domain {
+        /// The domain with a leading dot, which matches its subdomains.
+        suffix: String,
+        /// Whether the domain itself matches too.
+        includes_itself: bool,
+        /// Set if only this port is meant.
+        port: Option<u16>,
+    },
+    /// An address, and a port if only that port is meant.
     Address(IpAddr, Option<u16>),
 }
 
@@ -117,6 +129,8 @@ impl Except {
         if let Some((address, bits)) = text.split_once('/') {
             return Some(Self::Network(address.parse().ok()?, bits.parse().ok()?));
         }
+
+        // Try an address without a port first, because an IPv6 address contains colons.
         if let Ok(address) = text.trim_matches(['[', ']']).parse() {
             return Some(Self::Address(address, None));
         }
@@ -125,10 +139,11 @@ impl Except {
         if let Ok(address) = host.parse() {
             return Some(Self::Address(address, port));
         }
-        let domain =
-            host.strip_prefix('*').filter(|domain| domain.starts_with('.')).unwrap_or(host);
-        let is_whole = !domain.starts_with('.');
-        Some(Self::Domain(format!(".{}", domain.trim_start_matches('.')), is_whole, port))
+
+        // `*.example` and `.example` match only the subdomains; `example` also matches itself.
+        let domain = if host.starts_with("*.") { &host[1..] } else { host };
+        let suffix = format!(".{}", domain.trim_start_matches('.'));
+        Some(Self::Domain { suffix, includes_itself: !domain.starts_with('.'), port })
     }
 
     fn covers(&self, host: &str, address: Option<IpAddr>, port: u16) -> bool {
@@ -139,9 +154,10 @@ impl Except {
                 address.is_some_and(|address| is_within(address, *network, *bits))
             }
             Self::Address(except, wanted) => address == Some(*except) && is_port(wanted),
-            Self::Domain(domain, is_whole, wanted) => {
-                (host.ends_with(domain.as_str()) || *is_whole && domain[1..] == *host)
-                    && is_port(wanted)
+            Self::Domain { suffix, includes_itself, port: wanted } => {
+                let is_subdomain = host.ends_with(suffix.as_str());
+                let is_itself = *includes_itself && suffix[1..] == *host;
+                (is_subdomain || is_itself) && is_port(wanted)
             }
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! An address is not an identity. Members may all advertise `http://127.0.0.1:2379` or the address
 //! of a load balancer, and a proxy passes each request to any member. So a URL counts as a member's
-//! only after the member has responded there with its ID. A member keeps its ID if it founds a new
-//! cluster, after a wipe or with `--force-new-cluster`, so it must also know the other members.
+//! only after the member has responded there with its ID. A member keeps its ID if it bootstraps a
+//! new cluster, after a wipe or with `--force-new-cluster`, so it must also know the other members.
 //!
 //! Never:      sends requests itself; the caller passes functions that ask a URL for IDs.
 
@@ -132,7 +132,8 @@ where
     Ok(())
 }
 
-/// The lists need not be equal, because a member may not have applied the latest changes.
+/// Whether a member that lists `known` lacks half or more of the cluster's `members`. The lists need
+/// not be equal, because a member may not have applied the latest changes.
 fn is_other_cluster(members: &[u64], known: &[u64]) -> bool {
     // A gRPC proxy lists only itself, with the ID 0.
     let is_proxy = known.iter().all(|id| *id == 0);

@@ -24,11 +24,13 @@ pub(crate) fn dial(network: &str, address: &str, error: &io::Error) -> Failure {
 /// a connection that ends before the response is complete.
 #[cfg(feature = "v2")]
 pub(crate) fn exchange(endpoint: &str, closed: &str, error: &(dyn StdError + 'static)) -> Failure {
+    // The libraries wrap each other's errors. The outermost one that we know decides the message.
     let mut cause = Some(error);
     while let Some(error) = cause {
         if let Some(failure) = error.downcast_ref::<Failure>() {
             return failure.clone();
         }
+
         if let Some(error) = error.downcast_ref::<hyper::Error>() {
             if error.is_incomplete_message() {
                 return Failure::Broken(Fault::Closed.saying(closed));
@@ -39,6 +41,7 @@ pub(crate) fn exchange(endpoint: &str, closed: &str, error: &(dyn StdError + 'st
                 ));
             }
         }
+
         if let Some(error) = error.downcast_ref::<io::Error>() {
             if error.kind() == io::ErrorKind::UnexpectedEof {
                 return Failure::Broken(Fault::Closed.saying("unexpected EOF"));
@@ -51,6 +54,7 @@ pub(crate) fn exchange(endpoint: &str, closed: &str, error: &(dyn StdError + 'st
             let text = format!("read tcp {endpoint}: read: {}", system(error));
             return Failure::Reset(Fault::of(error).saying(text));
         }
+
         cause = error.source();
     }
     Failure::Broken(Fault::Other.saying(error.to_string()))

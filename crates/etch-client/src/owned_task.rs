@@ -20,8 +20,10 @@ impl<T> Future for OwnedTask<T> {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<Option<T>> {
         Pin::new(&mut self.0).poll(context).map(|result| {
             match result.map_err(JoinError::try_into_panic) {
+                Ok(output) => Some(output),
+                // The work's panic belongs to the owner, as if the owner had run the work itself.
                 Err(Ok(panic)) => std::panic::resume_unwind(panic),
-                result => result.ok(),
+                Err(Err(_cancelled)) => None,
             }
         })
     }

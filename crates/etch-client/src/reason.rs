@@ -18,8 +18,9 @@ macro_rules! reasons {
             /// Looks for fragments, because proxies and cancelled watches add a prefix.
             pub(crate) fn of(message: &str) -> Option<Self> {
                 const ROWS: &[(Reason, &[&str])] = &[$((Reason::$name, &[$first $(, $other)*]),)*];
-                let row = ROWS.iter().find(|row| row.1.iter().any(|part| message.contains(part)));
-                row.map(|row| row.0)
+                let is_in_message = |fragment: &&str| message.contains(fragment);
+                let row = ROWS.iter().find(|(_, fragments)| fragments.iter().any(is_in_message));
+                row.map(|(reason, _)| *reason)
             }
 
             /// Returns the message, for the errors that the client itself creates.

@@ -29,7 +29,7 @@ pub async fn discover_service(
     domain: &str,
     name: &str,
 ) -> Result<Vec<String>, SrvError> {
-    Ok(records(service, domain, name).await?.into_iter().map(|it| it.url).collect())
+    Ok(records(service, domain, name).await?.into_iter().map(|record| record.url).collect())
 }
 
 /// An endpoint with its rank in DNS.
@@ -55,6 +55,8 @@ async fn records(service: &str, domain: &str, name: &str) -> Result<Vec<SrvRecor
     let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
     let https = look_up("https", format!("{service}-ssl{suffix}._tcp.{domain}"));
     let http = look_up("http", format!("{service}{suffix}._tcp.{domain}"));
+
+    // A domain may publish only one of the two services, so a single failure is no error.
     match tokio::join!(https, http) {
         (Err(https), Err(http)) => Err(SrvError { https, http }),
         (https, http) => Ok(https.into_iter().chain(http).flatten().collect()),

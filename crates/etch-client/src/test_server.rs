@@ -63,6 +63,8 @@ impl TestServer {
         let name = format!("etch-test-{:016x}", rand::random::<u64>());
         let directory = std::path::absolute(std::env::temp_dir().join(name))?;
         DirBuilder::new().mode(0o700).create(&directory)?;
+
+        // From here on, dropping `server` cleans up after a failure or a cancellation.
         let mut server = Self { endpoint: String::new(), directory, processes: Vec::new() };
         server.spawn(binary.as_ref(), flags)?;
         server.endpoint = server.wait_for_endpoint().await?;
@@ -91,6 +93,9 @@ impl TestServer {
 
     fn spawn(&mut self, binary: &OsStr, flags: &[&str]) -> io::Result<()> {
         let log = File::create(self.directory.join("log"))?;
+
+        // The member must not take the settings of a real cluster, nor report to the service
+        // manager of this process.
         let inherited = std::env::vars_os().filter(|(name, _)| {
             !name.as_encoded_bytes().starts_with(b"ETCD_") && name != "NOTIFY_SOCKET"
         });
@@ -106,6 +111,8 @@ impl TestServer {
         watchdog.args(["-c", WATCHDOG, "sh", &member.id().to_string()]).arg(&self.directory);
         // In a group of its own, it survives Ctrl-C.
         watchdog.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+
+        // Store the member first, so that it is killed even if the watchdog cannot be started.
         self.processes.push(member);
         self.processes.push(watchdog.spawn()?);
         Ok(())
@@ -114,8 +121,10 @@ impl TestServer {
     async fn wait_for_endpoint(&mut self) -> io::Result<String> {
         let began = Instant::now();
         loop {
+            // Check for an exit before reading the log, so that the log includes the reason.
             let exit = self.processes[0].try_wait()?;
             let log = String::from_utf8_lossy(&fs::read(self.directory.join("log"))?).into_owned();
+
             let problem = match (exit, log.lines().find_map(endpoint_in)) {
                 (Some(status), _) => format!("ended with {status}"),
                 (None, Some(url)) => return Ok(url),
@@ -146,7 +155,8 @@ impl Drop for TestServer {
 /// Returns the client URL if this line of the log announces it.
 fn endpoint_in(line: &str) -> Option<String> {
     let (_, rest) = line.split_once("serving client traffic ")?;
-    let (address, _) = rest.split_once(r#""address":""#)?.1.split_once('"')?;
+    let (_, from_address) = rest.split_once(r#""address":""#)?;
+    let (address, _) = from_address.split_once('"')?;
     let scheme = if rest.starts_with("securely") { "https" } else { "http" };
     Some(format!("{scheme}://{address}"))
 }

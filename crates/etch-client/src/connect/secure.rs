@@ -72,17 +72,20 @@ impl Dialer {
     }
 
     pub(super) async fn handshake(&self, io: Box<dyn Io>, host: &str) -> Result<Stream, Failure> {
-        let connector = self.connector().map_err(|it| Failure::Tls(Fault::TlsFiles.saying(it)))?;
+        let connector =
+            self.connector().map_err(|message| Failure::Tls(Fault::TlsFiles.saying(message)))?;
         let server = address(host, 0);
         let failed = |error: io::Error| Failure::Tls(tls::cause(&error));
         let stream =
             self.in_time(connector.connect(server.server_name(), io)).await.map_err(failed)?;
+
         if self.is_http2 {
             let stream = greet(stream).await.map_err(failed)?;
             return Ok(Stream::new(Box::new(stream), false, PREFACE.len()));
         }
-        let certificate =
-            stream.get_ref().1.peer_certificates().and_then(tls::CertificateEnd::first_of);
+
+        let (_, session) = stream.get_ref();
+        let certificate = session.peer_certificates().and_then(tls::CertificateEnd::first_of);
         Ok(Stream { certificate, ..Stream::new(Box::new(stream), false, 0) })
     }
 }
@@ -93,6 +96,7 @@ impl Dialer {
 async fn greet<S: Io>(stream: S) -> io::Result<BufReader<S>> {
     let mut stream = BufReader::new(stream);
     let sent = async { stream.write_all(PREFACE).await.and(stream.flush().await) }.await;
+
     // The server's TLS alert is more informative than the write error that may precede it.
     if let Ok(read) = tokio::time::timeout(GREETING_TIMEOUT, stream.fill_buf()).await {
         read?;

@@ -64,9 +64,13 @@ impl Permissions {
     }
 
     fn of(path: &str, access: Access) -> Self {
-        let paths = |is_meant: bool| is_meant.then(|| vec![path.to_owned()]);
-        let read = paths(access != Access::Write);
-        Self { kv: Paths { read, write: paths(access != Access::Read) } }
+        let paths = || Some(vec![path.to_owned()]);
+        let kv = match access {
+            Access::Read => Paths { read: paths(), write: None },
+            Access::Write => Paths { read: None, write: paths() },
+            Access::ReadWrite => Paths { read: paths(), write: paths() },
+        };
+        Self { kv }
     }
 }
 
@@ -281,12 +285,14 @@ impl Client {
     ) -> Result<Reply, Error> {
         let mut request = Request::new(method, path);
         request.body = body.map(Body::Json);
-        // User and role changes are safe to retry. If the first attempt succeeded, the retry fails
-        // with an error that is more useful than a missing response.
+
+        // User and role changes are safe to retry. If the first attempt succeeded, the retry changes
+        // nothing, and at worst fails with an error that is more useful than a missing response.
         self.send(&request, Repeat::Freely).await
     }
 }
 
+/// Fails with the message in the response unless its status is 200 or 201.
 fn accepted(reply: &Reply) -> Result<(), Error> {
     if reply.status.as_u16() == 201 { Ok(()) } else { refused_unless(reply, 200) }
 }

@@ -121,6 +121,7 @@ impl Client {
             is_http2: false,
         };
         dialer.check(&config.endpoints).map_err(Error::Tls)?;
+
         let connector = Connector(Arc::new(dialer));
         let exchange =
             Exchange::new(connector, config.header_timeout, config.credentials, config.trace);
@@ -173,20 +174,22 @@ impl Client {
         let members = self.members().await?;
         let urls = members.iter().flat_map(|member| &member.client_urls);
         let found = urls.map(|url| Endpoint::parse(url)).collect::<Result<Vec<_>, _>>()?;
-        let texts = |endpoints: &[Endpoint]| {
-            let mut texts: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
-            texts.sort_unstable();
-            texts
+
+        // `set_endpoints` would shuffle an unchanged list for nothing.
+        let sorted_urls = |endpoints: &[Endpoint]| {
+            let mut urls: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
+            urls.sort_unstable();
+            urls
         };
-        if texts(&found) == texts(&self.endpoints()) {
+        if sorted_urls(&found) == sorted_urls(&self.endpoints()) {
             return Ok(());
         }
+
+        // Only the endpoint that has just responded is known to work, so it stays the first.
         let Chosen { endpoints, first } = self.chosen();
         self.set_endpoints(found)?;
-        // Only the endpoint that has just responded is known to work.
-        self.begin_with(
-            self.endpoints().iter().position(|it| *it == endpoints[first]).unwrap_or(0),
-        );
+        let position = self.endpoints().iter().position(|new| *new == endpoints[first]);
+        self.begin_with(position.unwrap_or(0));
         Ok(())
     }
 
@@ -194,20 +197,24 @@ impl Client {
     pub(crate) async fn send(&self, ask: &dyn Ask, repeat: Repeat) -> Result<Reply, Error> {
         let Chosen { endpoints, first } = self.chosen();
         let mut failures = Vec::new();
-        for place in (first..endpoints.len()).chain(0..first) {
-            let endpoint = &endpoints[place];
+
+        for position in (first..endpoints.len()).chain(0..first) {
+            let endpoint = &endpoints[position];
             let failure = match self.exchange.ask(endpoint, ask).await {
                 Ok(reply) if !reply.status.is_server_error() => {
-                    self.begin_with(place);
+                    self.begin_with(position);
                     return Ok(reply);
                 }
                 Ok(reply) => server_error(endpoint, &reply),
                 Err(failure) => failure,
             };
-            let may_go_on = repeat == Repeat::Freely || failure.is_unsent();
+
+            // A request that may have been executed ends here. The next request then begins with
+            // another endpoint, or it would fail in the same way.
+            let may_retry = repeat == Repeat::Freely || failure.is_unsent();
             failures.push(failure);
-            if !may_go_on {
-                self.begin_with((place + 1) % endpoints.len());
+            if !may_retry {
+                self.begin_with((position + 1) % endpoints.len());
                 break;
             }
         }
@@ -220,7 +227,7 @@ impl Client {
         endpoint: &Endpoint,
         ask: &dyn Ask,
     ) -> Result<Reply, Failure> {
-        self.exchange.nameless().ask(endpoint, ask).await
+        self.exchange.anonymous().ask(endpoint, ask).await
     }
 
     /// Like [`Self::ask_one`], but with credentials. These are left out for a plain `endpoint` if
@@ -240,8 +247,8 @@ impl Client {
         self.chosen.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn begin_with(&self, place: usize) {
-        self.chosen.lock().unwrap_or_else(PoisonError::into_inner).first = place;
+    fn begin_with(&self, position: usize) {
+        self.chosen.lock().unwrap_or_else(PoisonError::into_inner).first = position;
     }
 }
 
@@ -255,10 +262,12 @@ fn server_error(endpoint: &Endpoint, reply: &Reply) -> Failure {
     if let Some(reason) = [cause, message].into_iter().find(is_refusal) {
         return Failure::Server { endpoint: endpoint.to_string(), reason };
     }
+
     let status = reply.status;
     if matches!(status, StatusCode::INTERNAL_SERVER_ERROR | StatusCode::SERVICE_UNAVAILABLE) {
         return Failure::NoLeader(endpoint.to_string());
     }
+
     let reason = status.canonical_reason().unwrap_or_default().to_owned();
     Failure::Server { endpoint: endpoint.to_string(), reason }
 }

@@ -1,4 +1,4 @@
-//! Sends one request to one endpoint, follows redirects, and reads the whole answer.
+//! Sends one request to one endpoint, follows redirects, and reads the whole response.
 //!
 //! Owns:       the connection pool of hyper.
 //! Never:      sends a request to another endpoint, unless the first one redirects it.
@@ -125,7 +125,7 @@ impl Exchange {
     }
 
     /// Returns a copy of this exchange that sends no credentials and does not call `trace`.
-    pub(crate) fn nameless(&self) -> Self {
+    pub(crate) fn anonymous(&self) -> Self {
         Self { credentials: None, ..self.untraced() }
     }
 
@@ -150,24 +150,28 @@ impl Exchange {
     async fn follow_redirects(&self, endpoint: &Endpoint, ask: &dyn Ask) -> Result<Reply, Failure> {
         let request = ask.request();
         let path = request.path_and_query();
+
+        // For a unix socket, `uri` has the path in hexadecimal digits. So the trace's `url` and the
+        // `Host` header come from the endpoint instead.
         let mut url = endpoint.url(&path);
         let bad_url = |_| Failure::BadLocation(endpoint.url(&path));
         let mut uri = endpoint.uri(&path).map_err(bad_url)?;
         let mut host = endpoint.host_header().to_owned();
+
         for _ in 0..=REDIRECTS_MAX {
             if let Some(trace) = self.trace {
-                trace(&curl::line(
-                    request.method.as_str(),
-                    &url,
-                    request.body.as_ref().map(Body::text),
-                ));
+                let body = request.body.as_ref().map(Body::text);
+                trace(&curl::line(request.method.as_str(), &url, body));
             }
-            let may_name_user = endpoint.is_tls() <= is_tls(&uri);
-            let message = self.message(&request, &uri, &host, may_name_user);
+
+            // A redirect from https to http must not expose the password.
+            let may_send_credentials = !endpoint.is_tls() || is_tls(&uri);
+            let message = self.message(&request, &uri, &host, may_send_credentials);
             let reply = self.exchange(message, endpoint, &request, ask).await?;
             if !reply.status.is_redirection() {
                 return Ok(reply);
             }
+
             uri = location(&uri, &reply.headers)?;
             host = uri.authority().map(ToString::to_string).unwrap_or_default();
             url = uri.to_string();
@@ -180,12 +184,13 @@ impl Exchange {
         request: &Request,
         uri: &Uri,
         host: &str,
-        may_name_user: bool,
+        may_send_credentials: bool,
     ) -> http::Request<Full<Bytes>> {
         let text = request.body.as_ref().map_or("", Body::text);
         let mut message = http::Request::new(Full::from(text.to_owned()));
         *message.method_mut() = request.method.clone();
         *message.uri_mut() = uri.clone();
+
         let headers = message.headers_mut();
         if let Ok(host) = HeaderValue::from_str(host) {
             headers.insert(header::HOST, host);
@@ -193,17 +198,21 @@ impl Exchange {
         if let Some(body) = &request.body {
             headers.insert(header::CONTENT_TYPE, body.content_type());
         }
-        if let Some(Credentials { user, password }) =
-            self.credentials.as_ref().filter(|_| may_name_user)
-        {
+
+        if may_send_credentials && let Some(Credentials { user, password }) = &self.credentials {
             let current = self.password_source.as_ref().map(|source| source());
             let value = basic_auth(user, current.as_ref().unwrap_or(password));
             headers.insert(header::AUTHORIZATION, value);
         }
-        let hop =
-            self.connector.0.http_proxy.hop(uri).filter(|_| !is_tls(uri)).and_then(Result::ok);
-        if let Some(value) = hop.and_then(|hop| hop.authorization.clone()) {
-            headers.insert(header::PROXY_AUTHORIZATION, value);
+
+        // With TLS, the proxy gets its credentials when the tunnel is opened. In the request, they
+        // would reach the member instead.
+        let Connector(dialer) = &self.connector;
+        if !is_tls(uri)
+            && let Some(Ok(hop)) = dialer.http_proxy.hop(uri)
+            && let Some(value) = &hop.authorization
+        {
+            headers.insert(header::PROXY_AUTHORIZATION, value.clone());
         }
         message
     }
@@ -216,7 +225,8 @@ impl Exchange {
         ask: &dyn Ask,
     ) -> Result<Reply, Failure> {
         let sent = self.http.request(message);
-        let head = match self.header_timeout.filter(|_| !request.is_wait) {
+        let timeout = if request.is_wait { None } else { self.header_timeout };
+        let head = match timeout {
             None => sent.await,
             Some(timeout) => tokio::time::timeout(timeout, sent)
                 .await
@@ -224,7 +234,10 @@ impl Exchange {
         };
         let head =
             head.map_err(|error| network_text::exchange(endpoint.host_header(), "EOF", &error))?;
+
+        // A watch needs the index in the headers even if reading the body fails.
         ask.on_head(head.headers());
+
         let (parts, body) = head.into_parts();
         let body = read(body, endpoint).await?;
         Ok(Reply {
@@ -255,6 +268,8 @@ fn location(from: &Uri, headers: &HeaderMap) -> Result<Uri, Failure> {
     let text = String::from_utf8_lossy(location.as_bytes()).into_owned();
     let bad = || Failure::BadLocation(text.clone());
     let uri: Uri = text.parse().map_err(|_| bad())?;
+
+    // A relative location refers to the same server.
     let mut parts = uri.into_parts();
     if parts.authority.is_none() {
         parts.scheme = from.scheme().cloned();

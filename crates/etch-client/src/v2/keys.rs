@@ -139,7 +139,9 @@ impl Keys {
     /// See [`Error`].
     pub async fn put(&self, key: impl AsRef<[u8]>, how: Put) -> Result<Response, Error> {
         let mut request = self.request(Method::PUT, key.as_ref());
-        let (mut query, mut form) = (Pairs::default(), Pairs::default());
+
+        let mut query = Pairs::default();
+        let mut form = Pairs::default();
         if how.dir {
             query.add("dir", "true");
         } else {
@@ -157,13 +159,14 @@ impl Keys {
         add_number(&mut form, "ttl", how.ttl);
         request.query = query.encode();
         request.body = Some(Body::Form(form.encode()));
-        let is_conditional = how.prev_index != 0 || !how.prev_value.is_empty();
+
+        // A create or a compare-and-swap must not be retried if it may have been executed: its
+        // condition would fail the second time.
         if how.prev_exist == PrevExist::No {
             let reply = self.client.send(&request, Repeat::Unsent).await;
             return node::read(&reply.map_err(Error::of_one)?);
         }
-        // A conditional write must not be retried if it may have been executed: its condition would
-        // fail the second time.
+        let is_conditional = how.prev_index != 0 || !how.prev_value.is_empty();
         let repeat = if is_conditional { Repeat::Unsent } else { Repeat::Freely };
         node::read(&self.client.send(&request, repeat).await?)
     }
@@ -180,13 +183,17 @@ impl Keys {
         prev_index: u64,
     ) -> Result<Response, Error> {
         let mut request = self.request(Method::PUT, key.as_ref());
-        let (mut query, mut form) = (Pairs::default(), Pairs::default());
+
+        let mut query = Pairs::default();
         query.add("prevExist", "true");
         add_number(&mut query, "prevIndex", prev_index);
+        request.query = query.encode();
+
+        let mut form = Pairs::default();
         form.add("refresh", "true");
         add_number(&mut form, "ttl", ttl);
-        request.query = query.encode();
         request.body = Some(Body::Form(form.encode()));
+
         node::read(&self.client.send(&request, Repeat::Unsent).await?)
     }
 
@@ -214,6 +221,7 @@ impl Keys {
     /// See [`Error`].
     pub async fn delete(&self, key: impl AsRef<[u8]>, how: Delete) -> Result<Response, Error> {
         let mut request = self.request(Method::DELETE, key.as_ref());
+
         let mut query = Pairs::default();
         if !how.prev_value.is_empty() {
             query.add("prevValue", &how.prev_value);
@@ -226,6 +234,8 @@ impl Keys {
             query.add("recursive", "true");
         }
         request.query = query.encode();
+
+        // A repeated delete would report a missing key, although the first one succeeded.
         let reply = self.client.send(&request, Repeat::Unsent).await;
         node::read(&reply.map_err(Error::of_one)?)
     }
@@ -241,6 +251,7 @@ impl Keys {
     }
 }
 
+/// Adds a parameter unless it is 0, which means that the option is not set.
 fn add_number(pairs: &mut Pairs, name: &'static str, number: u64) {
     if number != 0 {
         pairs.add(name, number.to_string());

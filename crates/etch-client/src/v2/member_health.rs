@@ -83,7 +83,8 @@ impl Client {
                 }
             }
 
-            // It is no failure that a shared URL leads elsewhere, if another URL has worked.
+            // Guessed and shared URLs are expected to fail. So if another URL has worked, only the
+            // failures of the member's own URLs are reported.
             failures.retain(|(failed, _)| own.contains(failed));
             return MemberHealth { failures, response: Some((url.clone(), is_healthy)) };
         }
@@ -103,6 +104,7 @@ impl Client {
         u64::from_str_radix(&id, 16).map_err(|_| Error::InvalidJson)
     }
 
+    /// Returns the IDs in the member list at `url`; `None` if that list cannot be read.
     async fn known_members(&self, url: &str) -> Option<Vec<u64>> {
         let reply = self.read_at(url, &Request::new(Method::GET, "/v2/members")).await.ok()?;
         if reply.status == StatusCode::NOT_FOUND {
@@ -114,7 +116,7 @@ impl Client {
         Some(parse::<Members>(&reply).ok()?.members.iter().map(id_of).collect())
     }
 
-    /// Asks a member that does not serve v2.
+    /// Reads the member list through v3's JSON gateway, for a member that does not serve v2.
     async fn gateway_list(&self, url: &str) -> Result<GatewayList, Error> {
         let mut request = Request::new(Method::POST, "/v3/cluster/member/list");
         request.body = Some(Body::Json("{}".to_owned()));

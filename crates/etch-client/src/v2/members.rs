@@ -75,6 +75,8 @@ impl Client {
     pub async fn add_member(&self, peer_urls: &[String]) -> Result<Member, Error> {
         let request = with_urls(Method::POST, PREFIX.as_bytes(), peer_urls);
         let reply = self.send(&request, Repeat::Unsent).await?;
+
+        // A conflict is reported with the member's message, and any other failure with its status.
         expect(&reply, &[201, 409])?;
         refused_unless(&reply, 201)?;
         parse(&reply)

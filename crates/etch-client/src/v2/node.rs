@@ -47,6 +47,7 @@ pub(crate) fn read(reply: &Reply) -> Result<Response, Error> {
         let refused = serde_json::from_slice::<KeyError>(&reply.body);
         return Err(match refused {
             Ok(error) => Error::Key(error),
+            // A proxy refuses a large request with an error page of its own.
             Err(_) if reply.status == http::StatusCode::PAYLOAD_TOO_LARGE => Error::Status(413),
             Err(_) => Error::InvalidJson,
         });
@@ -54,6 +55,7 @@ pub(crate) fn read(reply: &Reply) -> Result<Response, Error> {
     if reply.body.is_empty() {
         return Err(Error::EmptyBody);
     }
+
     let mut response = parse(&reply.body).map_err(|Malformed| Error::InvalidJson)?;
     response.index = index(&reply.headers).unwrap_or(0);
     Ok(response)
@@ -65,7 +67,9 @@ pub(crate) fn index(headers: &HeaderMap) -> Option<u64> {
 }
 
 fn parse(text: &[u8]) -> Result<Response, Malformed> {
-    let (mut response, mut has_node) = (Response::default(), false);
+    let mut response = Response::default();
+    let mut has_node = false;
+
     let mut reader = Reader::new(text);
     reader.object(|reader, name| {
         match name {
@@ -74,24 +78,33 @@ fn parse(text: &[u8]) -> Result<Response, Malformed> {
                 response.node = node(reader)?;
                 has_node = true;
             }
-            "prevNode" if reader.is_null() => {}
-            "prevNode" => response.prev_node = Some(node(reader)?),
+            "prevNode" => {
+                let is_null = reader.skip_null();
+                if !is_null {
+                    response.prev_node = Some(node(reader)?);
+                }
+            }
             _ => reader.skip()?,
         }
         Ok(())
     })?;
     reader.end()?;
+
     if has_node { Ok(response) } else { Err(Malformed) }
 }
 
 /// Parses a node and its descendants. Recursion would overflow the stack in a debug build.
 fn node(reader: &mut Reader<'_>) -> Result<Node, Malformed> {
-    let (mut node, mut parents) = (Node::default(), Vec::new());
+    let mut node = Node::default();
+    let mut parents = Vec::new();
     reader.enter(b'{')?;
+
     loop {
-        if reader.has_item(b'}')? {
+        let has_field = reader.next_item(b'}')?;
+        if has_field {
             let name = reader.name()?;
-            if reader.is_null() {
+            let is_null = reader.skip_null();
+            if is_null {
                 continue;
             }
             if name != "nodes" {
@@ -101,11 +114,15 @@ fn node(reader: &mut Reader<'_>) -> Result<Node, Malformed> {
             reader.enter(b'[')?;
             node.nodes = Some(Vec::new());
         } else {
+            // The node is complete. Add it to its parent, which becomes the current node again.
             let Some(parent) = parents.pop() else { return Ok(node) };
             let child = std::mem::replace(&mut node, parent);
             node.nodes.get_or_insert_default().push(child);
         }
-        if reader.has_item(b']')? {
+
+        // In both cases, the reader is now in the list of the current node's children.
+        let has_child = reader.next_item(b']')?;
+        if has_child {
             reader.enter(b'{')?;
             parents.push(std::mem::take(&mut node));
         }

@@ -51,6 +51,7 @@ pub fn canonical_path(path: &str) -> String {
     String::from_utf8_lossy(&below("", path.as_bytes())).into_owned()
 }
 
+/// Splits a key into its names. A `..` at the top has nothing to remove, and is dropped.
 fn resolved(key: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
     for part in key.split(|byte| *byte == b'/') {

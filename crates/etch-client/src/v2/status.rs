@@ -13,7 +13,7 @@ use super::exchange::Request;
 use super::members::parse;
 use crate::endpoint::Endpoint;
 
-/// Longest time to wait for the health of a member. A member that hangs never answers.
+/// Longest time to wait for the health of a member. A member that hangs never responds.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longest time to read all metrics of a member.
@@ -72,13 +72,15 @@ impl Client {
     pub async fn health(&self, url: &str) -> Result<bool, String> {
         let failed = |error: &dyn std::fmt::Display| format!("Get \"{url}/health\": {error}");
         let endpoint = Endpoint::parse(url).map_err(|error| failed(&error))?;
+
+        // The header timeout does not apply to this request: a member without a quorum tries to
+        // reach one before it responds, which may take longer.
         let mut request = Request::new(Method::GET, "/health");
-        // The usual timeout does not apply to this request: a member without a quorum tries to
-        // reach one before it answers, which may take longer.
         request.is_wait = true;
         let reply = tokio::time::timeout(HEALTH_TIMEOUT, self.ask_one(&endpoint, &request)).await;
         let reply = reply.map_err(|_| failed(&Error::DeadlineExceeded))?;
         let reply = reply.map_err(|error| failed(&error))?;
+
         let response: Value = parse(&reply).map_err(|error| error.to_string())?;
         match response.get("health") {
             Some(Value::String(text)) => Ok(text == "true"),

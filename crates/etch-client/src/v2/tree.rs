@@ -33,11 +33,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips `null`. Returns whether there was one.
-    pub(crate) fn is_null(&mut self) -> bool {
-        self.peek();
-        let rest = self.rest.strip_prefix(b"null");
-        self.rest = rest.unwrap_or(self.rest);
-        rest.is_some()
+    pub(crate) fn skip_null(&mut self) -> bool {
+        self.rest = self.rest.trim_ascii_start();
+        let Some(rest) = self.rest.strip_prefix(b"null") else { return false };
+        self.rest = rest;
+        true
     }
 
     /// Parses an object. `field` is called with each name and must parse the value.
@@ -46,7 +46,7 @@ impl<'a> Reader<'a> {
         mut field: impl FnMut(&mut Self, &str) -> Result<(), Malformed>,
     ) -> Result<(), Malformed> {
         self.enter(b'{')?;
-        while self.has_item(b'}')? {
+        while self.next_item(b'}')? {
             let name = self.name()?;
             field(self, &name)?;
         }
@@ -56,18 +56,23 @@ impl<'a> Reader<'a> {
     /// Begins an object or a list, which opens with this bracket.
     pub(crate) fn enter(&mut self, open: u8) -> Result<(), Malformed> {
         self.take(open)?;
-        (self.depth, self.is_at_first_item) = (self.depth + 1, true);
+        self.depth += 1;
+        self.is_at_first_item = true;
+
         // Each nested directory consists of an object and a list, so it counts twice.
         if self.depth > DEPTH_MAX * 2 { Err(Malformed) } else { Ok(()) }
     }
 
-    /// Moves to the next field or item. If there is none, moves past the bracket `close`.
-    pub(crate) fn has_item(&mut self, close: u8) -> Result<bool, Malformed> {
+    /// Moves to the next field or item. If there is none, moves past the bracket `close`, and
+    /// returns `false`.
+    pub(crate) fn next_item(&mut self, close: u8) -> Result<bool, Malformed> {
         let is_first = std::mem::take(&mut self.is_at_first_item);
-        if self.take(close).is_ok() {
+        if self.peek() == Some(close) {
+            self.take(close)?;
             self.depth -= 1;
             return Ok(false);
         }
+
         if !is_first {
             self.take(b',')?;
         }
@@ -83,14 +88,12 @@ impl<'a> Reader<'a> {
 
     /// Parses a string, a number, a boolean or `null`.
     pub(crate) fn scalar<T: DeserializeOwned>(&mut self) -> Result<T, Malformed> {
+        let is_delimiter = |byte: &u8| b",]}: \t\r\n".contains(byte);
         let size = match self.peek() {
-            Some(b'"') => text_size(self.rest).ok_or(Malformed)?,
-            _ => self
-                .rest
-                .iter()
-                .position(|byte| b",]}: \t\r\n".contains(byte))
-                .unwrap_or(self.rest.len()),
+            Some(b'"') => quoted_size(self.rest).ok_or(Malformed)?,
+            _ => self.rest.iter().position(is_delimiter).unwrap_or(self.rest.len()),
         };
+
         let (scalar, rest) = self.rest.split_at(size);
         self.rest = rest;
         serde_json::from_slice(scalar).map_err(|_| Malformed)
@@ -98,6 +101,7 @@ impl<'a> Reader<'a> {
 
     /// Skips a value of any type.
     pub(crate) fn skip(&mut self) -> Result<(), Malformed> {
+        // The closing brackets of the objects and lists that are open, innermost last.
         let mut closers = Vec::new();
         loop {
             match self.peek() {
@@ -107,11 +111,17 @@ impl<'a> Reader<'a> {
                 }
                 _ => drop(self.scalar::<serde_json::Value>()?),
             }
-            while let Some(&close) = closers.last()
-                && !self.has_item(close)?
-            {
+
+            // Leave the objects and lists that end here.
+            while let Some(&close) = closers.last() {
+                let has_item = self.next_item(close)?;
+                if has_item {
+                    break;
+                }
                 closers.pop();
             }
+
+            // In an object, a name precedes the next value.
             match closers.last() {
                 None => return Ok(()),
                 Some(b'}') => drop(self.name()?),
@@ -136,12 +146,15 @@ impl<'a> Reader<'a> {
 }
 
 /// Returns the length of the quoted string at the beginning, with its quotes.
-fn text_size(bytes: &[u8]) -> Option<usize> {
+fn quoted_size(bytes: &[u8]) -> Option<usize> {
     let mut is_escaped = false;
-    let end = bytes.iter().skip(1).position(|byte| {
-        let is_end = *byte == b'"' && !is_escaped;
-        is_escaped = *byte == b'\\' && !is_escaped;
-        is_end
-    });
-    end.map(|end| end + 2)
+    for (position, byte) in bytes.iter().enumerate().skip(1) {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => return Some(position + 1),
+            _ => {}
+        }
+    }
+    None
 }

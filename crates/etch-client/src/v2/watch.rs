@@ -63,8 +63,8 @@ impl Ask for Waiting {
     }
 
     fn on_head(&self, headers: &HeaderMap) {
-        // The server reports the index at which the wait began. If the watch moves to another member, it continues
-        // after this index, so that no change is missed.
+        // A watch from "now" has no index yet, and the server reports the one at which the wait began. If the watch
+        // moves to another member, it continues after this index, so that no change is missed.
         if let Some(index) = node::index(headers) {
             let next = index.saturating_add(1);
             let _ = self.index.compare_exchange(0, next, Ordering::Relaxed, Ordering::Relaxed);
@@ -89,23 +89,28 @@ impl Watcher {
             let start = || OwnedTask::spawn(poll(self.client.clone(), Arc::clone(&self.waiting)));
             let result = self.poll.get_or_insert_with(start).await;
             self.poll = None;
-            if let Some(response) = result.transpose()? {
-                let next = response.node.modified_index.saturating_add(1);
-                self.waiting.index.store(next, Ordering::Relaxed);
-                return Ok(response);
-            }
+
+            // The task has no result if its runtime has shut down. Start another one then.
+            let Some(result) = result else { continue };
+            let response = result?;
+
+            let next = response.node.modified_index.saturating_add(1);
+            self.waiting.index.store(next, Ordering::Relaxed);
+            return Ok(response);
         }
     }
 }
 
+/// Waits for one change. A server ends a long wait with an empty response, so that is no error.
 async fn poll(client: Client, waiting: Arc<Waiting>) -> Result<Response, Error> {
-    let mut empty = 0;
+    let mut immediate_in_a_row = 0;
     loop {
-        let begin = Instant::now();
+        let began = Instant::now();
         let reply = client.send(&*waiting, Repeat::Freely).await?;
         match node::read(&reply) {
-            Err(Error::EmptyBody) if empty < EMPTY_RESPONSES_MAX => {
-                empty = if begin.elapsed() < EMPTY_RESPONSE_MIN { empty + 1 } else { 0 };
+            Err(Error::EmptyBody) if immediate_in_a_row < EMPTY_RESPONSES_MAX => {
+                let is_immediate = began.elapsed() < EMPTY_RESPONSE_MIN;
+                immediate_in_a_row = if is_immediate { immediate_in_a_row + 1 } else { 0 };
             }
             result => return result,
         }
