@@ -4,12 +4,13 @@
 //! that did not fit, and notices the end of the connection.
 //!
 //! Owns:       the current stream of each type, with its connection and its task.
-//! Uses:       `outlet`.
+//! Uses:       `outlet`, `body_writer`.
 //! Never:      makes the sender wait for a socket.
 //! Invariants: there is at most one current stream of each type; a replaced stream sends no further
 //!             messages.
 //! Source:     internals/peer-protocol.md.
 
+mod body_writer;
 mod outlet;
 
 use std::future::poll_fn;
@@ -26,7 +27,8 @@ use crate::dial::BoxedIo;
 use crate::headers;
 use crate::peer::queue::Refused;
 use crate::peer::{PeerCore, StreamKind};
-use outlet::{Framing, Outlet, Progress};
+use body_writer::{BodyWriter, Framing};
+use outlet::{Outlet, Progress};
 
 /// Holds the current stream of one type.
 #[derive(Default)]
@@ -75,18 +77,30 @@ impl StreamSlot {
         }
     }
 
+    /// Makes `outlet` the current stream, and ends the stream that it replaces.
     fn attach(&self, outlet: &Arc<Mutex<Outlet>>) {
         let mut slot = self.0.lock();
-        let outlet = Arc::clone(outlet);
-        let ending = if slot.is_closed { Some(outlet) } else { slot.current.replace(outlet) };
-        if let Some(ending) = ending {
-            ending.lock().end();
+
+        // The peer was removed after its request had been granted.
+        if slot.is_closed {
+            outlet.lock().end();
+            return;
+        }
+
+        let replaced = slot.current.replace(Arc::clone(outlet));
+        if let Some(replaced) = replaced {
+            replaced.lock().end();
         }
     }
 
     /// Removes a stream, unless a newer one has replaced it. Returns whether it was still current.
     fn detach(&self, outlet: &Arc<Mutex<Outlet>>) -> bool {
-        self.0.lock().current.take_if(|current| Arc::ptr_eq(current, outlet)).is_some()
+        let mut slot = self.0.lock();
+        let is_current = slot.current.as_ref().is_some_and(|current| Arc::ptr_eq(current, outlet));
+        if is_current {
+            slot.current = None;
+        }
+        is_current
     }
 }
 
@@ -104,15 +118,20 @@ pub(crate) struct Granted {
 /// stream has ended.
 pub(crate) async fn run(granted: Granted, headers: http::HeaderMap, io: BoxedIo) {
     let Granted { core, kind, version, accepts_read_index } = granted;
+
+    // The connection was taken from hyper before it responded, so the head is written here too.
     let (framing, start) = match version {
         Version::HTTP_10 => (Framing::Plain, "HTTP/1.0 200 OK\r\n"),
         _ => (Framing::Chunked, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n"),
     };
     let date = httpdate::fmt_http_date(std::time::SystemTime::now());
     let head = headers::head(&format!("{start}Connection: close\r\nDate: {date}\r\n"), &headers);
-    let outlet = Arc::new(Mutex::new(Outlet::new(io, kind, framing, head, accepts_read_index)));
+
+    let outlet = Outlet::new(BodyWriter::new(io, framing, head), kind, accepts_read_index);
+    let outlet = Arc::new(Mutex::new(outlet));
     core.slot(kind).attach(&outlet);
     tracing::info!(peer = %core.id, stream = kind.path(), "opened stream to peer");
+
     let stall = core.shared.executor.timer();
     let mut stream = Stream { core, kind, outlet, stall, is_stalled: false };
     if let Err(error) = poll_fn(|cx| stream.poll(cx)).await {
@@ -127,6 +146,7 @@ struct Stream {
     outlet: Arc<Mutex<Outlet>>,
     /// Fires when the socket has accepted no data for the write timeout.
     stall: Timer,
+    /// Whether `stall` is set.
     is_stalled: bool,
 }
 
@@ -136,11 +156,13 @@ impl Stream {
         match progress {
             Progress::Ended => return Poll::Ready(Ok(())),
             Progress::Flowing => {
-                if std::mem::take(&mut self.is_stalled) {
+                if self.is_stalled {
+                    self.is_stalled = false;
                     self.stall.clear();
                 }
             }
             Progress::Blocked { has_moved } => {
+                // A slow peer keeps its stream: the timeout starts again whenever it takes data.
                 if has_moved || !self.is_stalled {
                     self.stall.set(Instant::now() + self.core.shared.options.network.write_timeout);
                     self.is_stalled = true;
@@ -156,13 +178,17 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
+        // A stream that was replaced or closed has left its slot. So a stream that is still current
+        // was not ended on purpose.
         let broken = self.core.slot(self.kind).detach(&self.outlet);
+
         let undelivered = self.outlet.lock().queued();
         self.core.stats.send_failures.add(undelivered);
         if self.kind == StreamKind::Append {
             self.core.stats.follower.failed.add(undelivered);
             self.core.stats.follower.interrupted();
         }
+
         // If the connection broke, messages in the socket's buffer may be lost too. Then raft must
         // probe the peer again even if the queue was empty.
         if broken || undelivered > 0 {

@@ -1,38 +1,25 @@
-//! The queue, the buffer and the connection of one outgoing stream.
+//! One outgoing stream: queues its messages, encodes them in batches, and decides who writes them.
 //!
 //! Invariants: the buffer holds at most one batch; a call encodes at most one batch; while the task
 //!             has work, nobody else writes.
 
 use std::collections::VecDeque;
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
 use proto::raftpb::{Message, MessageType};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::dial::BoxedIo;
+use super::body_writer::BodyWriter;
 use crate::peer::queue::{Refused, entry_bytes};
 use crate::peer::{PeerCore, StreamKind};
 use crate::{appends, limits, message_codec, msgapp_codec};
 
-/// Room for the line before a chunk: its size in up to 16 hex digits, and the line's end.
-const SIZE_LINE_BYTES: usize = 18;
-const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
 /// Queue capacity that is retained while there is little to send.
 const QUEUE_KEPT_MAX: usize = 16;
 /// If more than this many bytes of entries are queued, a read index is sent on the `message` stream
 /// instead of waiting for them.
 const BYTES_BEFORE_READ_INDEX_MAX: usize = 64 * 1024;
-
-/// How the body of the response is delimited.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Framing {
-    Chunked,
-    /// By the end of the connection.
-    Plain,
-}
 
 /// The result of one call to `Outlet::drive`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +36,7 @@ pub(super) enum Progress {
 enum State {
     /// Everything was written, so the next sender can write directly to the socket.
     Idle,
-    /// The task is writing.
+    /// The task is writing, so senders only queue their messages.
     Behind,
     /// The stream was replaced or closed. The task finishes the current batch.
     Ending,
@@ -60,83 +47,64 @@ enum State {
 }
 
 pub(super) struct Outlet {
-    io: BoxedIo,
-    framing: Framing,
-    /// The encoder of a `msgapp` stream. That of a `message` stream has no state.
-    appends: Option<msgapp_codec::Encoder>,
+    writer: BodyWriter,
+    /// The encoder of a `msgapp` stream; `None` on a `message` stream, whose encoding has no state.
+    append_encoder: Option<msgapp_codec::Encoder>,
     accepts_read_index: bool,
     state: State,
     task: Waker,
-    queue: VecDeque<Message>,
-    /// Size of the entries in `queue`.
-    queue_bytes: usize,
-    buffer: Vec<u8>,
-    /// Offset in `buffer` of the first byte not yet written to the connection.
-    written: usize,
-    /// Whether a batch has needed a large buffer since the last call of `keep_open`.
+    queue: Queue,
+    /// Whether a batch has needed a large buffer since `keep_open` last found the stream idle.
     was_busy: bool,
-    /// Whether `buffer` was filled since the connection was last flushed.
-    needs_flush: bool,
     last_batch_at: Instant,
     /// The last entry that was sent on this stream.
     sent: appends::Position,
 }
 
 impl Outlet {
-    /// Creates a stream whose task will first write `head`.
-    pub(super) fn new(
-        io: BoxedIo,
-        kind: StreamKind,
-        framing: Framing,
-        head: Vec<u8>,
-        accepts_read_index: bool,
-    ) -> Self {
+    /// Creates a stream. Its task first writes the response head, which `writer` already holds.
+    pub(super) fn new(writer: BodyWriter, kind: StreamKind, accepts_read_index: bool) -> Self {
+        let append_encoder = match kind {
+            StreamKind::Append => Some(msgapp_codec::Encoder::default()),
+            StreamKind::Message => None,
+        };
         Self {
-            io,
-            framing,
-            appends: (kind == StreamKind::Append).then(msgapp_codec::Encoder::default),
+            writer,
+            append_encoder,
             accepts_read_index,
             state: State::Behind,
             task: Waker::noop().clone(),
-            queue: VecDeque::new(),
-            queue_bytes: 0,
-            buffer: head,
-            written: 0,
+            queue: Queue::default(),
             was_busy: false,
-            needs_flush: true,
             last_batch_at: Instant::now(),
             sent: appends::Position::default(),
         }
     }
 
-    /// Queues a message. Entries are taken until the limit is reached, so one message of any size
-    /// fits. Messages without entries, such as heartbeats, count only by their number.
+    /// Queues a message, unless the queue is full or the message is better sent on another stream.
     pub(super) fn push(&mut self, message: Message) -> Result<(), Refused> {
         let is_read_index = message.message_type == MessageType::ReadIndexResp;
-        if is_read_index && self.appends.is_some() && !self.takes_read_index() {
+        if is_read_index && self.is_append_stream() && !self.takes_read_index() {
             return Err(Refused::NotTaken(Box::new(message)));
         }
-        let bytes = entry_bytes(&message);
-        if self.queue.len() >= limits::STREAM_QUEUE_MAX
-            || (bytes > 0 && self.queue_bytes >= limits::STREAM_QUEUE_BYTES_MAX)
-        {
-            return Err(Refused::Full);
-        }
-        self.queue_bytes += bytes;
-        self.queue.push_back(message);
-        Ok(())
+
+        self.queue.push(message)
+    }
+
+    fn is_append_stream(&self) -> bool {
+        self.append_encoder.is_some()
     }
 
     /// Whether a read index would leave at once, in one write with an append.
     fn takes_read_index(&self) -> bool {
         self.accepts_read_index
             && matches!(self.state, State::Idle)
-            && (1..limits::STREAM_BATCH_MESSAGES_MAX).contains(&self.queue.len())
-            && self.queue_bytes <= BYTES_BEFORE_READ_INDEX_MAX
+            && (1..limits::STREAM_BATCH_MESSAGES_MAX).contains(&self.queued())
+            && self.queue.entry_bytes <= BYTES_BEFORE_READ_INDEX_MAX
     }
 
     pub(super) fn queued(&self) -> usize {
-        self.queue.len()
+        self.queue.messages.len()
     }
 
     /// Writes one batch of the queue, unless the task is writing already.
@@ -149,22 +117,30 @@ impl Outlet {
 
     /// Writes a link heartbeat if the stream needs one, and frees memory that is no longer used.
     pub(super) fn keep_open(&mut self, core: &PeerCore, now: Instant) {
+        // In every other state, the buffer belongs to the task.
         if !matches!(self.state, State::Idle) {
             return;
         }
-        if !std::mem::take(&mut self.was_busy) {
-            self.buffer.shrink_to(limits::STREAM_BUFFER_KEPT_BYTES);
-            self.queue.shrink_to(QUEUE_KEPT_MAX);
+
+        // A stream with large batches keeps its memory, which it would only allocate again.
+        if !self.was_busy {
+            self.writer.shrink();
+            self.queue.messages.shrink_to(QUEUE_KEPT_MAX);
         }
+        self.was_busy = false;
+
+        // A recent batch has already shown the peer that the stream is alive.
         if now < self.last_batch_at + limits::LINK_HEARTBEAT_SILENCE_MIN {
             return;
         }
-        self.buffer.resize(SIZE_LINE_BYTES, 0);
-        match &self.appends {
-            Some(encoder) => encoder.encode_heartbeat(&mut self.buffer),
-            None => message_codec::encode_heartbeat(&mut self.buffer),
+
+        let buffer = self.writer.begin_chunk();
+        match &self.append_encoder {
+            Some(encoder) => encoder.encode_heartbeat(buffer),
+            None => message_codec::encode_heartbeat(buffer),
         }
-        self.finish_chunk(core);
+        let bytes = self.writer.finish_chunk();
+        core.stats.sent_bytes.add(bytes);
         self.write_now();
     }
 
@@ -185,11 +161,15 @@ impl Outlet {
         if let State::Failed(error) = &self.state {
             return Err(error.kind().into());
         }
-        self.check_open(cx)?;
-        let before = self.written;
-        if self.poll_write(cx)?.is_pending() {
-            return Ok(Progress::Blocked { has_moved: self.written != before });
+        self.writer.check_open(cx)?;
+
+        // The buffer must be empty before it takes the next batch or the end of the body.
+        let written_before = self.writer.written();
+        let write = self.writer.poll_write(cx)?;
+        if write.is_pending() {
+            return Ok(Progress::Blocked { has_moved: self.writer.written() != written_before });
         }
+
         match self.state {
             State::Idle | State::Failed(_) => return Ok(Progress::Flowing),
             State::Behind if self.queue.is_empty() => {
@@ -199,40 +179,26 @@ impl Outlet {
             State::Behind => self.encode_batch(core),
             State::Ending => {
                 self.state = State::Closing;
-                if self.framing == Framing::Chunked {
-                    self.buffer.extend_from_slice(LAST_CHUNK);
-                    self.needs_flush = true;
-                }
+                self.writer.end_body();
             }
             State::Closing => {
-                return Ok(match Pin::new(&mut self.io).poll_shutdown(cx)? {
+                return Ok(match self.writer.poll_shutdown(cx)? {
                     Poll::Ready(()) => Progress::Ended,
                     Poll::Pending => Progress::Blocked { has_moved: false },
                 });
             }
         }
-        // Other tasks get their turn between two batches.
+
+        // The next call writes the buffer, so that other tasks get their turn between two batches.
         cx.waker().wake_by_ref();
         Ok(Progress::Flowing)
     }
 
-    /// Fails if the peer has closed the connection. The peer should send nothing after its request,
-    /// so any data from it is dropped.
-    fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        let mut bytes = [0; 256];
-        let mut bytes = ReadBuf::new(&mut bytes);
-        if Pin::new(&mut self.io).poll_read(cx, &mut bytes)?.is_ready() {
-            if bytes.filled().is_empty() {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-            cx.waker().wake_by_ref();
-        }
-        Ok(())
-    }
-
     /// Writes the buffer on the sender's thread, and leaves any remainder to the task.
     fn write_now(&mut self) {
-        self.state = match self.poll_write(&mut Context::from_waker(Waker::noop())) {
+        // The sender never waits. If the socket is full, the task polls it again with a real waker.
+        let write = self.writer.poll_write(&mut Context::from_waker(Waker::noop()));
+        self.state = match write {
             Poll::Ready(Ok(())) if self.queue.is_empty() => return,
             Poll::Ready(Ok(())) | Poll::Pending => State::Behind,
             Poll::Ready(Err(error)) => State::Failed(error),
@@ -240,74 +206,82 @@ impl Outlet {
         self.task.wake_by_ref();
     }
 
-    /// Ready when the socket has taken the whole buffer, which is then empty.
-    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.written < self.buffer.len() {
-            match ready!(Pin::new(&mut self.io).poll_write(cx, &self.buffer[self.written..]))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                count => self.written += count,
-            }
-        }
-        if self.needs_flush {
-            // TLS may still hold records for which the socket had no room.
-            ready!(Pin::new(&mut self.io).poll_flush(cx))?;
-            self.needs_flush = false;
-        }
-        self.buffer.clear();
-        self.written = 0;
-        Poll::Ready(Ok(()))
-    }
-
     /// Moves messages from the queue into the empty buffer, up to the size of a batch.
     fn encode_batch(&mut self, core: &PeerCore) {
-        self.buffer.resize(SIZE_LINE_BYTES, 0);
-        let (mut count, mut append_count, mut end) = (0, 0, None);
-        while count < limits::STREAM_BATCH_MESSAGES_MAX
-            && self.buffer.len() < limits::STREAM_BATCH_BYTES
-            && let Some(message) = self.queue.pop_front()
+        let buffer = self.writer.begin_chunk();
+        let mut count = 0;
+        let mut append_count = 0;
+        let mut last_entry = None;
+        while count < limits::STREAM_BATCH_MESSAGES_MAX && buffer.len() < limits::STREAM_BATCH_BYTES
         {
-            self.queue_bytes -= entry_bytes(&message);
+            let Some(message) = self.queue.pop() else { break };
             if message.message_type == MessageType::App {
-                (append_count, end) = (append_count + 1, end.max(appends::end(&message)));
+                append_count += 1;
+                last_entry = last_entry.max(appends::end(&message));
             }
-            match &mut self.appends {
-                Some(encoder) => encoder.encode(&message, &mut self.buffer),
-                None => message_codec::encode(&message, &mut self.buffer),
+            match &mut self.append_encoder {
+                Some(encoder) => encoder.encode(&message, buffer),
+                None => message_codec::encode(&message, buffer),
             }
             count += 1;
         }
-        let bytes = self.finish_chunk(core);
+        let bytes = self.writer.finish_chunk();
+        core.stats.sent_bytes.add(bytes);
+
         self.last_batch_at = Instant::now();
-        self.was_busy |= bytes > limits::STREAM_BUFFER_KEPT_BYTES;
+        if bytes > limits::STREAM_BUFFER_KEPT_BYTES {
+            self.was_busy = true;
+        }
+
         core.stats.sent_messages.add(count);
-        if self.appends.is_some() {
+        if self.is_append_stream() {
             core.shared.appends_out.note(append_count, bytes);
             core.stats.follower.sent.add(append_count);
+
             // Measure the follower's latency only with entries that are sent for the first time.
-            if let Some(end) = end.filter(|end| *end > self.sent) {
-                self.sent = end;
-                core.stats.follower.sending(end);
+            if let Some(last_entry) = last_entry
+                && last_entry > self.sent
+            {
+                self.sent = last_entry;
+                core.stats.follower.sending(last_entry);
             }
         }
     }
+}
 
-    /// Frames and counts the data after the space reserved for the size line. Returns its size.
-    fn finish_chunk(&mut self, core: &PeerCore) -> usize {
-        let bytes = self.buffer.len() - SIZE_LINE_BYTES;
-        core.stats.sent_bytes.add(bytes);
-        self.needs_flush = true;
-        self.written = SIZE_LINE_BYTES;
-        if self.framing == Framing::Chunked {
-            self.written -= 2;
-            self.buffer[self.written..SIZE_LINE_BYTES].copy_from_slice(b"\r\n");
-            let mut rest = bytes;
-            while rest > 0 {
-                self.written -= 1;
-                self.buffer[self.written] = b"0123456789abcdef"[rest % 16];
-                rest /= 16;
-            }
-            self.buffer.extend_from_slice(b"\r\n");
+/// The messages that wait for a batch, limited by their number and by the size of their entries.
+#[derive(Default)]
+struct Queue {
+    messages: VecDeque<Message>,
+    /// Size of the entries in `messages`.
+    entry_bytes: usize,
+}
+
+impl Queue {
+    /// Adds a message. Entries are taken until the limit is reached, so one message of any size
+    /// fits. Messages without entries, such as heartbeats, count only by their number.
+    fn push(&mut self, message: Message) -> Result<(), Refused> {
+        let bytes = entry_bytes(&message);
+        if self.messages.len() >= limits::STREAM_QUEUE_MAX {
+            return Err(Refused::Full);
         }
-        bytes
+        if bytes > 0 && self.entry_bytes >= limits::STREAM_QUEUE_BYTES_MAX {
+            return Err(Refused::Full);
+        }
+
+        self.entry_bytes += bytes;
+        self.messages.push_back(message);
+        Ok(())
+    }
+
+    #[inline]
+    fn pop(&mut self) -> Option<Message> {
+        let message = self.messages.pop_front()?;
+        self.entry_bytes -= entry_bytes(&message);
+        Some(message)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.messages.is_empty()
     }
 }
