@@ -10,6 +10,7 @@ use crate::stats::PeerStats;
 pub(crate) fn from_stream(api: &dyn PeerApi, stats: &PeerStats, message: Message) {
     stats.received_messages.add(1);
     stats.follower.responded(&message);
+
     if message.message_type == MessageType::Snap {
         // A snapshot message on a stream comes without its database, so the member could never
         // install the snapshot.
@@ -17,6 +18,7 @@ pub(crate) fn from_stream(api: &dyn PeerApi, stats: &PeerStats, message: Message
         tracing::warn!("dropped a snapshot message that came without its database");
         return;
     }
+
     match api.raft_message(message) {
         Ok(()) => {}
         Err(StepError::Busy) => stats.dropped_incoming.add(1),

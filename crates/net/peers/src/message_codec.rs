@@ -65,6 +65,7 @@ pub(crate) fn encode_parts(message: &Message) -> Vec<Bytes> {
 
 /// Appends a link heartbeat to `out`.
 pub fn encode_heartbeat(out: &mut Vec<u8>) {
+    // The default message is a raft heartbeat from 0 to 0.
     encode(&Message::default(), out);
 }
 
@@ -129,9 +130,14 @@ pub(crate) fn take_sized(
     limit: usize,
 ) -> Result<Option<Bytes>, StreamError> {
     let Some(head) = buffer.first_chunk::<8>() else { return Ok(None) };
+
+    // Check the length before the bytes have arrived, or the buffer could grow without limit.
     let announced = u64::from_be_bytes(*head);
-    let too_long = StreamError::TooLong { announced, limit: limit as u64 };
-    let len = usize::try_from(announced).ok().filter(|len| *len <= limit).ok_or(too_long)?;
+    let len = match usize::try_from(announced) {
+        Ok(len) if len <= limit => len,
+        _ => return Err(StreamError::TooLong { announced, limit: limit as u64 }),
+    };
+
     let Some(body) = buffer.get(8..8 + len) else { return Ok(None) };
     let bytes = Bytes::copy_from_slice(body);
     buffer.advance(8 + len);

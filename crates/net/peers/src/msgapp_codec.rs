@@ -58,13 +58,17 @@ impl Encoder {
         if message.message_type == MessageType::ReadIndexResp {
             out.push(READ_INDEX);
             put_len(out, message.encoded_len());
-            return message.encode_into(out);
+            message.encode_into(out);
+            return;
         }
         debug_assert_eq!(
             message.message_type,
             MessageType::App,
             "only append messages are allowed"
         );
+
+        // The decoder can restore the other fields from its own position, if the message continues
+        // the last record in the same term and with the same claim.
         let continues = message.index == self.position.index
             && message.log_term == self.position.term
             && message.log_term == message.term
@@ -77,6 +81,7 @@ impl Encoder {
                 entry.encode_into(out);
             }
             out.extend_from_slice(&message.commit.to_be_bytes());
+
             // The decoder adds the number of entries too. Entries are consecutive, so the result is
             // the index of the last entry.
             self.position.index = self.position.index.wrapping_add(message.entries.len() as u64);
@@ -108,10 +113,13 @@ pub struct Decoder {
 /// What the decoder expects next in the current record.
 #[derive(Debug)]
 enum State {
+    /// The byte that gives the type of a record.
     Start,
     Count,
     Entries {
+        /// Number of entries that are still to come.
         missing: u64,
+        /// Encoded size of `entries`.
         bytes: usize,
         entries: Vec<Entry>,
     },
@@ -135,7 +143,8 @@ impl Decoder {
     /// more than `limit` bytes.
     #[must_use]
     pub fn new(local: NodeId, remote: NodeId, limit: usize) -> Self {
-        let (position, buffer) = (Position::default(), BytesMut::new());
+        let position = Position::default();
+        let buffer = BytesMut::new();
         Self { local, remote, limit, position, buffer, state: State::Start }
     }
 
@@ -151,6 +160,8 @@ impl Decoder {
     /// A record is too long, malformed, or holds a message of the wrong type.
     pub fn next_message(&mut self) -> Result<Option<Message>, StreamError> {
         loop {
+            // The state is moved out, so that its entries are not copied. A step that lacks bytes
+            // puts it back with `wait`.
             let step = match std::mem::replace(&mut self.state, State::Start) {
                 State::Start => self.start(),
                 State::Count => self.count(),
@@ -196,7 +207,11 @@ impl Decoder {
         if missing > RECORD_ENTRIES_MAX {
             return Err(StreamError::TooLong { announced: missing, limit: RECORD_ENTRIES_MAX });
         }
-        self.position.index.checked_add(missing).ok_or(StreamError::IndexOverflow)?;
+
+        // The later steps of this record add to the index without a check.
+        if self.position.index.checked_add(missing).is_none() {
+            return Err(StreamError::IndexOverflow);
+        }
         Ok(Step::Continue(State::Entries { missing, bytes: 0, entries: Vec::new() }))
     }
 
@@ -209,23 +224,30 @@ impl Decoder {
         if missing == 0 {
             return Ok(Step::Continue(State::Commit { entries }));
         }
+
+        // The limit applies to all entries of the record together.
         let Some(encoded) = take_sized(&mut self.buffer, self.limit.saturating_sub(bytes))? else {
             return self.wait(State::Entries { missing, bytes, entries });
         };
         let bytes = bytes + encoded.len();
         let entry = Entry::decode(encoded)?;
+
+        // Both sides advance their position by the number of entries, so there must be no gap.
         let expected = self.position.index + entries.len() as u64 + 1;
         if entry.index != expected {
             return Err(StreamError::EntryOutOfOrder { expected, found: entry.index });
         }
+
         entries.push(entry);
         Ok(Step::Continue(State::Entries { missing: missing - 1, bytes, entries }))
     }
 
+    /// Reads the commit index that ends a record of entries, and restores the whole message.
     fn commit(&mut self, entries: Vec<Entry>) -> Result<Step, StreamError> {
         let Some(commit) = take_u64(&mut self.buffer) else {
             return self.wait(State::Commit { entries });
         };
+
         let message = Message {
             message_type: MessageType::App,
             to: self.local.0,
@@ -250,6 +272,8 @@ impl Decoder {
         if message.message_type != expected {
             return Err(StreamError::WrongMessage(message.message_type));
         }
+
+        // As in the encoder, a read index leaves the position unchanged.
         if expected == MessageType::App {
             self.position = Position::after(&message);
         }

@@ -61,9 +61,14 @@ impl ReadError {
             if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
-    /// Returns whether an open stream has broken, as opposed to one without data or a failed
-    /// attempt to connect.
-    fn follows_open_stream(&self) -> bool {
+    /// Returns whether the peer is still checking its data at its start, and serves no streams yet.
+    fn is_not_started(&self) -> bool {
+        matches!(self, Self::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. })
+    }
+
+    /// Returns whether an open stream was closed or has broken, as happens when the peer's process
+    /// exits. A silent stream and a failed attempt to connect do not count.
+    fn is_disconnect(&self) -> bool {
         matches!(self, Self::Closed | Self::CutShort | Self::Broken(_))
     }
 }
@@ -71,35 +76,38 @@ impl ReadError {
 /// Keeps a stream from the peer open until the task is cancelled.
 pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
     let mut logged = None;
-    let mut lost_at: Option<Instant> = None;
+    let mut disconnected_at: Option<Instant> = None;
     loop {
         let started = Instant::now();
         let ended = match core.picker.pick() {
             Some(url) => session(&core, kind, &url).await,
             None => ReadError::NoUrl,
         };
-        if ended.follows_open_stream() {
-            lost_at = Some(Instant::now());
-        } else if ended.is_refusal()
-            && lost_at.take().is_some_and(|lost_at| lost_at.elapsed() < limits::EXIT_DETECTION_MAX)
-        {
-            core.shared.api.exited(core.id);
+
+        // If a connection is refused soon after a stream has ended, the peer's process has most
+        // likely exited. If it was the leader, raft need not wait for the election timeout.
+        if ended.is_disconnect() {
+            disconnected_at = Some(Instant::now());
+        } else if ended.is_refusal() {
+            if disconnected_at.is_some_and(|at| at.elapsed() < limits::EXIT_DETECTION_MAX) {
+                core.shared.api.exited(core.id);
+            }
+            disconnected_at = None;
         }
+
         let mut interval = limits::REDIAL_INTERVAL;
         if matches!(ended, ReadError::Removed) {
             core.shared.api.removed_from_cluster();
             interval = limits::REDIAL_INTERVAL_REMOVED;
         }
+
+        // A clean end is not logged, but it begins a new outage, whose first reason is logged.
         if matches!(ended, ReadError::Closed) {
             logged = None;
         } else {
-            let has_stopped = core.activity.has_just_stopped(Instant::now().into_std());
-            let is_checking =
-                matches!(ended, ReadError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. });
-            let is_expected =
-                (ended.is_refusal() || is_checking) && (core.shared.is_starting() || has_stopped);
-            log_down(&core, kind, Down { reason: with_causes(&ended), is_expected }, &mut logged);
+            log_down(&core, kind, Down::of(&core, &ended), &mut logged);
         }
+
         sleep_until(started + interval).await;
     }
 }
@@ -112,19 +120,34 @@ struct Down {
     is_expected: bool,
 }
 
+impl Down {
+    fn of(core: &PeerCore, ended: &ReadError) -> Self {
+        let has_stopped = core.activity.has_just_stopped(Instant::now().into_std());
+        let is_not_serving = ended.is_refusal() || ended.is_not_started();
+        let is_expected = is_not_serving && (core.shared.is_starting() || has_stopped);
+        Self { reason: with_causes(ended), is_expected }
+    }
+}
+
 /// Logs why a stream is down. The reader reconnects ten times per second, so the reason is logged
 /// only when it changes.
 fn log_down(core: &PeerCore, kind: StreamKind, down: Down, logged: &mut Option<Down>) {
     if logged.as_ref() == Some(&down) {
         return;
     }
-    let (peer, stream, reason) = (core.id, kind.path(), &down.reason);
+
+    let peer = core.id;
+    let stream = kind.path();
+    let reason = &down.reason;
     if down.is_expected {
         tracing::debug!(%peer, stream, reason, "stream is down");
-    } else if core.shared.warnings.admit(format!("{peer} {stream}: {reason}")) {
-        tracing::warn!(%peer, stream, reason, "stream is down");
     } else {
-        return;
+        // A suppressed warning does not count as logged, so a later attempt logs it.
+        let should_warn = core.shared.warnings.admit(format!("{peer} {stream}: {reason}"));
+        if !should_warn {
+            return;
+        }
+        tracing::warn!(%peer, stream, reason, "stream is down");
     }
     *logged = Some(down);
 }
@@ -138,14 +161,20 @@ async fn session(core: &Arc<PeerCore>, kind: StreamKind, url: &PeerUrl) -> ReadE
             return ended;
         }
     };
+
     // Start scripts wait for this line (docs/guides/observability.md). It is logged here, because
     // only an accepted stream shows that this member is still in the cluster.
     tracing::info!(peer = %core.id, stream = kind.path(), "established TCP streaming connection with remote peer");
     core.activity.note(LastStream::Opened);
     core.activity.activate(core.id);
     core.picker.reached(url);
+
+    // Connecting has normal priority, but raft's messages must not wait behind other work.
     let read = messages::read(Arc::clone(core), kind, response);
     let ended = core.shared.executor.spawn(Priority::Urgent, read).await;
+
+    // The peer may only have replaced the stream, so a clean end leaves the peer active. If the
+    // peer has stopped, the next attempt to connect marks it as inactive.
     if matches!(ended, ReadError::Closed) {
         core.activity.note(LastStream::Closed(Instant::now().into_std()));
     } else {
@@ -156,18 +185,12 @@ async fn session(core: &Arc<PeerCore>, kind: StreamKind, url: &PeerUrl) -> ReadE
     ended
 }
 
+/// Connects and requests the stream. Returns the response if the peer has granted it.
 async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Response, ReadError> {
     let options = &core.shared.options;
     let io = dial::connect(&*options.network.connector, url, core.shared.dial_timeout()).await?;
-    let mut fields = headers::request_headers(options);
-    fields.insert(headers::RAFT_TO, headers::value(&core.id.to_string()));
-    fields.insert(headers::ETCH_HISTORY, core.shared.api.claim(core.id).encode().into());
-    if kind == StreamKind::Append {
-        fields.insert(headers::ETCH_ACCEPTS, headers::value(headers::READ_INDEX));
-    }
-    fields.insert(header::HOST, url.host_header());
-    let start = format!("GET /raft/stream/{}/{} HTTP/1.1\r\n", kind.path(), options.local_id);
-    let request = headers::head(&start, &fields);
+
+    let request = request(core, kind, url);
     let sent = Instant::now();
     let received = timeout(limits::IO_TIMEOUT, Response::to(&request, io)).await;
     let received = received.map_err(|_elapsed| DialError::Timeout(limits::IO_TIMEOUT))?;
@@ -192,14 +215,34 @@ async fn open(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Result<Respon
         StatusCode::OK => Err(ReadError::Unsupported),
         _ => {
             let text = response.read_up_to(limits::ERROR_BODY_BYTES_MAX);
-            let text = timeout(limits::IO_TIMEOUT, text).await.ok().flatten().unwrap_or_default();
+            let text = match timeout(limits::IO_TIMEOUT, text).await {
+                Ok(Some(text)) => text,
+                Ok(None) | Err(_) => Vec::new(),
+            };
             let text = String::from_utf8_lossy(&text).trim_end().to_owned();
-            if text == headers::CLUSTER_ID_MISMATCH
-                && core.shared.warnings.admit(format!("to {}: {text}", core.id))
-            {
-                tracing::warn!(peer = %core.id, error = text, "request sent was ignored by remote peer due to cluster ID mismatch");
+
+            if text == headers::CLUSTER_ID_MISMATCH {
+                let should_warn = core.shared.warnings.admit(format!("to {}: {text}", core.id));
+                if should_warn {
+                    tracing::warn!(peer = %core.id, error = text, "request sent was ignored by remote peer due to cluster ID mismatch");
+                }
             }
             Err(ReadError::Refused { status, text })
         }
     }
+}
+
+/// Returns the bytes of the request for a stream.
+fn request(core: &PeerCore, kind: StreamKind, url: &PeerUrl) -> Vec<u8> {
+    let options = &core.shared.options;
+    let mut fields = headers::request_headers(options);
+    fields.insert(headers::RAFT_TO, headers::value(&core.id.to_string()));
+    fields.insert(headers::ETCH_HISTORY, core.shared.api.claim(core.id).encode().into());
+    if kind == StreamKind::Append {
+        fields.insert(headers::ETCH_ACCEPTS, headers::value(headers::READ_INDEX));
+    }
+    fields.insert(header::HOST, url.host_header());
+
+    let start = format!("GET /raft/stream/{}/{} HTTP/1.1\r\n", kind.path(), options.local_id);
+    headers::head(&start, &fields)
 }

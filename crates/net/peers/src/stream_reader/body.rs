@@ -18,24 +18,34 @@ pub(super) struct Body {
     framing_bytes: usize,
 }
 
+/// What the parser expects next. Each line of the framing ends with CR LF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// The body has no chunks, and ends with the connection.
     UntilClose,
     /// The body has no chunks, and this many bytes are still to come.
     Length(u64),
+    /// The first hex digit of a chunk's size.
     SizeStart,
+    /// More digits, after those with this value.
     Size(u64),
     /// In the size line, after the digits.
     Extension(u64),
+    /// The LF of the size line.
     SizeEnd(u64),
     /// This many bytes of the chunk are still to come.
     Data(u64),
+    /// The CR after a chunk's data.
     DataReturn,
+    /// The LF after a chunk's data.
     DataEnd,
+    /// After the last chunk: a trailer line, or the empty line that ends the body.
     TrailerStart,
+    /// The rest of a trailer line.
     Trailer,
+    /// The LF of a trailer line.
     TrailerEnd,
+    /// The LF of the empty line that ends the body.
     LastEnd,
     Over,
 }
@@ -46,6 +56,7 @@ impl Body {
     /// # Errors
     /// The announced length is not a number.
     pub(super) fn of(status: StatusCode, headers: &HeaderMap) -> io::Result<Self> {
+        // The order of the cases is that of RFC 9112 6.3. Only the last transfer coding counts.
         let coding = headers.get_all(header::TRANSFER_ENCODING).iter().next_back();
         let state = if matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) {
             State::Over
@@ -72,26 +83,25 @@ impl Body {
     /// The chunks are malformed.
     pub(super) fn next_data<'a>(&mut self, input: &mut &'a [u8]) -> io::Result<Option<&'a [u8]>> {
         while let Some((&byte, rest)) = input.split_first() {
-            let (left, after, within): (_, _, fn(u64) -> State) = match self.state {
+            match self.state {
                 State::Over => break,
                 State::UntilClose => return Ok(Some(std::mem::take(input))),
-                State::Length(left) => (left, State::Over, State::Length),
-                State::Data(left) => (left, State::DataReturn, State::Data),
-                _ => {
-                    self.framing_bytes += 1;
-                    let next = self.after(byte).filter(|_| self.framing_bytes <= FRAMING_BYTES_MAX);
-                    self.state = next.ok_or_else(|| malformed("invalid chunk"))?;
-                    *input = rest;
-                    continue;
+                State::Length(left) => {
+                    let (data, left) = take_up_to(input, left);
+                    self.state = if left == 0 { State::Over } else { State::Length(left) };
+                    return Ok(Some(data));
                 }
-            };
-            let count = usize::try_from(left).unwrap_or(usize::MAX).min(input.len());
-            let (data, rest) = input.split_at(count);
-            let left = left - count as u64;
-            self.state = if left == 0 { after } else { within(left) };
-            self.framing_bytes = 0;
-            *input = rest;
-            return Ok(Some(data));
+                State::Data(left) => {
+                    let (data, left) = take_up_to(input, left);
+                    self.state = if left == 0 { State::DataReturn } else { State::Data(left) };
+                    self.framing_bytes = 0;
+                    return Ok(Some(data));
+                }
+                _ => {
+                    self.parse_framing(byte)?;
+                    *input = rest;
+                }
+            }
         }
         Ok(None)
     }
@@ -109,6 +119,18 @@ impl Body {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "unexpected EOF"));
         }
         self.state = State::Over;
+        Ok(())
+    }
+
+    /// Advances the state by a byte that is not data.
+    fn parse_framing(&mut self, byte: u8) -> io::Result<()> {
+        // The grammar allows extensions and trailers of any length.
+        self.framing_bytes += 1;
+        if self.framing_bytes > FRAMING_BYTES_MAX {
+            return Err(malformed("invalid chunk"));
+        }
+
+        self.state = self.after(byte).ok_or_else(|| malformed("invalid chunk"))?;
         Ok(())
     }
 
@@ -132,6 +154,14 @@ impl Body {
             _ => return None,
         })
     }
+}
+
+/// Takes up to `wanted` bytes from the start of `input`. Also returns how many are still missing.
+fn take_up_to<'a>(input: &mut &'a [u8], wanted: u64) -> (&'a [u8], u64) {
+    let count = usize::try_from(wanted).unwrap_or(usize::MAX).min(input.len());
+    let (data, rest) = input.split_at(count);
+    *input = rest;
+    (data, wanted - count as u64)
 }
 
 pub(super) fn malformed(text: &'static str) -> io::Error {

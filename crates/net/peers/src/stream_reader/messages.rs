@@ -50,13 +50,15 @@ struct Reader {
     reviewed_at: Instant,
     /// Bytes received since `reviewed_at`.
     review_bytes: usize,
-    /// Bytes received since the last append message.
+    /// Received bytes that will count towards the next append message in the statistics.
     append_bytes: usize,
 }
 
 impl Reader {
+    /// Passes on the messages that have arrived. Ready when the stream has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ReadError> {
-        let (mut received, mut turn) = (0, 0);
+        let mut received = 0;
+        let mut budget_used = 0;
         while let Poll::Ready(data) = self.response.poll_data(cx) {
             let data = match data {
                 Ok(Some(data)) => data,
@@ -64,6 +66,8 @@ impl Reader {
                 Ok(None) => return Poll::Ready(ReadError::CutShort),
                 Err(error) => return Poll::Ready(ReadError::Broken(error)),
             };
+
+            // A part is empty if only the framing of a chunk has arrived.
             let bytes = data.len();
             if bytes > 0 {
                 self.decoder.push(data);
@@ -72,20 +76,30 @@ impl Reader {
                 }
             }
             received += bytes;
-            turn += bytes.max(PART_BYTES_MIN);
-            if turn >= limits::STREAM_READ_BYTES_MAX {
+
+            // A busy stream may never be pending, so yield to other tasks now and then.
+            budget_used += bytes.max(PART_BYTES_MIN);
+            if budget_used >= limits::STREAM_READ_BYTES_MAX {
                 cx.waker().wake_by_ref();
                 break;
             }
         }
+
         if received > 0 {
             self.heard(received);
         }
+        self.poll_silence(cx)
+    }
+
+    /// Ready when no data has arrived for the read timeout.
+    fn poll_silence(&mut self, cx: &mut Context<'_>) -> Poll<ReadError> {
         let limit = self.core.shared.options.network.read_timeout;
         while self.silence.poll_fired(cx).is_ready() {
             if self.heard_at.elapsed() >= limit {
                 return Poll::Ready(ReadError::Silent(limit));
             }
+
+            // The timer has fired early, because not every arrival of data moves it.
             self.silence.set(self.heard_at + limit);
         }
         Poll::Pending
@@ -96,14 +110,19 @@ impl Reader {
         let core = &*self.core;
         core.stats.received_bytes.add(bytes);
         self.append_bytes += bytes;
+
         let mut appends = 0;
         while let Some(message) = self.decoder.next_message()? {
-            appends += usize::from(message.message_type == MessageType::App);
+            if message.message_type == MessageType::App {
+                appends += 1;
+            }
             if message.message_type == MessageType::Heartbeat {
                 lost_host::note_heartbeat(core);
             }
             inbound::from_stream(&*core.shared.api, &core.stats, message);
         }
+
+        // The bytes of an incomplete message are carried over, because it may be an append.
         core.shared.appends_in.note(appends, self.append_bytes);
         if appends > 0 || self.decoder.is_empty() {
             self.append_bytes = 0;
@@ -111,20 +130,28 @@ impl Reader {
         Ok(())
     }
 
+    /// Records that `bytes` of data have arrived.
     fn heard(&mut self, bytes: usize) {
         let now = Instant::now();
         self.heard_at = now;
         lost_host::note_data(&self.core, now);
         self.review_bytes += bytes;
-        if now < self.reviewed_at + REVIEW_INTERVAL {
-            return;
+
+        if now >= self.reviewed_at + REVIEW_INTERVAL {
+            self.review(now);
         }
+    }
+
+    /// Restarts the read timeout, and frees large buffers if there was little traffic.
+    fn review(&mut self, now: Instant) {
         self.reviewed_at = now;
         self.silence.set(now + self.core.shared.options.network.read_timeout);
-        if std::mem::take(&mut self.review_bytes) < limits::STREAM_READ_BYTES_MAX {
+
+        if self.review_bytes < limits::STREAM_READ_BYTES_MAX {
             self.response.shrink();
             self.decoder.shrink();
         }
+        self.review_bytes = 0;
     }
 }
 
@@ -156,6 +183,7 @@ impl Decoder {
     fn next_message(&mut self) -> Result<Option<Message>, StreamError> {
         loop {
             let message = match self {
+                // This decoder skips link heartbeats itself.
                 Self::Append(decoder) => return decoder.next_message(),
                 Self::Message(decoder) => decoder.next_message()?,
             };

@@ -40,12 +40,17 @@ impl Response {
     pub(super) async fn to(request: &[u8], mut io: BoxedIo) -> io::Result<(Head, Self)> {
         io.write_all(request).await?;
         io.flush().await?;
-        let (mut buffer, mut start) = (Vec::new(), 0);
+
+        let mut buffer = Vec::new();
+        let mut start = 0;
         loop {
             match parse_head(&buffer[start..])? {
+                // A response with status 1xx precedes the real one.
                 Some((head, length)) if head.status.is_informational() => start += length,
                 Some((head, length)) => {
                     let body = Body::of(head.status, &head.headers)?;
+
+                    // The bytes after the head are the beginning of the body.
                     let unread = start + length..buffer.len();
                     buffer.resize(buffer.len().max(limits::STREAM_BUFFER_KEPT_BYTES), 0);
                     return Ok((head, Self { io, body, buffer, unread }));
@@ -65,7 +70,7 @@ impl Response {
     }
 
     /// Returns the next data of the body; `None` at its clean end. Reads from the connection at
-    /// most once.
+    /// most once, so the data is empty if that read has brought only framing.
     pub(super) fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<&[u8]>>> {
         if self.body.is_over() {
             return Poll::Ready(Ok(None));
@@ -73,6 +78,7 @@ impl Response {
         if self.unread.is_empty() {
             ready!(self.poll_fill(cx))?;
         }
+
         let mut input = &self.buffer[self.unread.clone()];
         let data = self.body.next_data(&mut input)?;
         self.unread.start = self.unread.end - input.len();
@@ -101,15 +107,23 @@ impl Response {
         self.buffer.shrink_to_fit();
     }
 
+    /// Reads from the connection into the buffer, which must have no unread bytes.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // The last read has filled the buffer, so a larger buffer will save system calls.
         if self.unread.end == self.buffer.len() {
             self.buffer.resize((2 * self.buffer.len()).min(limits::STREAM_READ_BYTES_MAX), 0);
         }
+
         self.unread = 0..0;
         let mut read = ReadBuf::new(&mut self.buffer);
         ready!(Pin::new(&mut self.io).poll_read(cx, &mut read))?;
         self.unread.end = read.filled().len();
-        Poll::Ready(if self.unread.is_empty() { self.body.close() } else { Ok(()) })
+
+        // An empty read means that the peer has closed the connection.
+        if self.unread.is_empty() {
+            return Poll::Ready(self.body.close());
+        }
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -121,6 +135,7 @@ fn parse_head(bytes: &[u8]) -> io::Result<Option<(Head, usize)>> {
     let httparse::Status::Complete(length) = parsed.parse(bytes).map_err(|_| invalid())? else {
         return Ok(None);
     };
+
     let status =
         parsed.code.and_then(|code| StatusCode::from_u16(code).ok()).ok_or_else(invalid)?;
     let mut headers = HeaderMap::new();
