@@ -1,4 +1,4 @@
-//! Tracks whether a peer is connected, and since when.
+//! Tracks whether a peer is connected and since when, and its signs of life outside streams.
 
 use std::time::{Duration, Instant};
 
@@ -25,6 +25,10 @@ pub(crate) enum LastStream {
 pub(crate) struct Activity {
     since: Mutex<Option<Instant>>,
     last_stream: Mutex<LastStream>,
+    /// When the peer last responded to a status request.
+    responded_at: Mutex<Option<Instant>>,
+    /// When the peer last sent a message with `POST /raft`.
+    posted_at: Mutex<Option<Instant>>,
 }
 
 impl Activity {
@@ -47,10 +51,14 @@ impl Activity {
 
     pub(crate) fn deactivate(&self, id: NodeId, stats: &PeerStats, reason: &str) {
         let mut since = self.since.lock();
-        if since.take().is_none() {
-            return tracing::debug!(peer = %id, reason, "peer is still inactive");
+        if since.is_none() {
+            tracing::debug!(peer = %id, reason, "peer is still inactive");
+            return;
         }
+
+        *since = None;
         stats.disconnects.add(1);
+
         // A message can fail before the orderly end of a stream has been read. If that stream turns
         // out to be broken instead, its reader warns.
         if matches!(*self.last_stream.lock(), LastStream::Lost) {
@@ -60,8 +68,25 @@ impl Activity {
         }
     }
 
+    /// Returns since when the peer has been active; `None` while it is not.
     pub(crate) fn since(&self) -> Option<Instant> {
         *self.since.lock()
+    }
+
+    pub(crate) fn note_response(&self) {
+        *self.responded_at.lock() = Some(Instant::now());
+    }
+
+    pub(crate) fn responded_at(&self) -> Option<Instant> {
+        *self.responded_at.lock()
+    }
+
+    pub(crate) fn note_post(&self) {
+        *self.posted_at.lock() = Some(Instant::now());
+    }
+
+    pub(crate) fn has_posted_within(&self, window: Duration) -> bool {
+        self.posted_at.lock().is_some_and(|at| at.elapsed() < window)
     }
 }
 

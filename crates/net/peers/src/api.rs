@@ -85,19 +85,16 @@ impl Options {
         election_timeout: Duration,
         local_peer_urls: Vec<String>,
     ) -> Self {
-        let network = Network::default();
-        let version = version.into();
-        let (archives, removed) = Default::default();
         Self {
             local_id,
             cluster_id,
             fingerprint: None,
-            version,
-            archives,
-            removed,
+            version: version.into(),
+            archives: false,
+            removed: BTreeSet::new(),
             election_timeout,
             local_peer_urls,
-            network,
+            network: Network::default(),
         }
     }
 }
@@ -226,7 +223,7 @@ pub trait SnapshotWriter: Send {
     /// Makes the file durable and gives it its final name.
     ///
     /// # Errors
-    /// Those of the file system. After an error, no file with the final name exists.
+    /// Those of the file system. Even after an error, a file with the final name is complete.
     fn finish(self: Box<Self>) -> io::Result<()>;
 
     /// Ends an incomplete transfer, and deletes the file.

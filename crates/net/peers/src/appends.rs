@@ -55,6 +55,7 @@ impl Flow {
 
     fn note_at(&self, at: Instant, messages: usize, bytes: usize) {
         self.count.add(messages);
+
         let mut recent = self.recent.lock();
         if recent.len() == BATCHES_MAX {
             recent.pop_front();
@@ -77,14 +78,22 @@ impl Flow {
 
     fn rate_at(&self, now: Instant) -> Option<Rate> {
         let mut recent = self.recent.lock();
-        let (first, last) = (*recent.front()?, *recent.back()?);
+        let first = *recent.front()?;
+        let last = *recent.back()?;
+
+        // Drop the old batches, or the idle time would lower the next rate.
         if now.saturating_duration_since(last.at) > RATE_IDLE_MAX {
             recent.clear();
             return None;
         }
+
         let seconds = last.at.saturating_duration_since(first.at).as_secs_f64();
+        if seconds == 0.0 {
+            return None;
+        }
+
         let sum = |part: fn(&Batch) -> usize| to_float(recent.iter().map(part).sum());
-        (seconds > 0.0).then(|| Rate {
+        Some(Rate {
             messages: sum(|batch| batch.messages) / seconds,
             bytes: sum(|batch| batch.bytes) / seconds,
         })
@@ -141,12 +150,12 @@ impl Follower {
         self.timing.lock().latency
     }
 
-    /// Starts a latency measurement for sent entries, unless one is in progress. `end` is the last
-    /// of the entries; no earlier message may have contained it.
-    pub(crate) fn sending(&self, end: Position) {
+    /// Starts a latency measurement for sent entries, unless one is in progress. The argument is the
+    /// last of the entries; no earlier message may have contained it.
+    pub(crate) fn sending(&self, (term, index): Position) {
         if self.awaited.load(Ordering::Relaxed) == 0 {
-            self.timing.lock().sample = Some((end.0, Instant::now()));
-            self.awaited.store(end.1, Ordering::Relaxed);
+            self.timing.lock().sample = Some((term, Instant::now()));
+            self.awaited.store(index, Ordering::Relaxed);
         }
     }
 
@@ -154,16 +163,20 @@ impl Follower {
     pub(crate) fn responded(&self, message: &Message) {
         let is_ack = message.message_type == MessageType::AppResp && !message.reject;
         let awaited = self.awaited.load(Ordering::Relaxed);
-        if is_ack && awaited != 0 && message.index >= awaited {
-            let mut timing = self.timing.lock();
-            // If the term has changed, a new leader may have replaced the measured entries.
-            if let Some((term, began)) = timing.sample.take()
-                && term == message.term
-            {
-                timing.observe(began.elapsed());
-            }
-            self.awaited.store(0, Ordering::Relaxed);
+        if !is_ack || awaited == 0 || message.index < awaited {
+            return;
         }
+
+        // If the term has changed, a new leader may have replaced the measured entries.
+        let mut timing = self.timing.lock();
+        if let Some((term, began)) = timing.sample
+            && term == message.term
+        {
+            timing.observe(began.elapsed());
+        }
+
+        timing.sample = None;
+        self.awaited.store(0, Ordering::Relaxed);
     }
 
     /// Ends the latency measurement in progress without a result, because the measured messages may
@@ -187,10 +200,13 @@ impl Timing {
         self.samples += 1;
         self.sum += current;
         self.sum_of_squares += current * current;
+
         // Exact for up to 2^53 samples.
         let samples = self.samples as f64;
         let average = self.sum / samples;
+        // Rounding can make the difference slightly negative.
         let variance = (self.sum_of_squares / samples - average * average).max(0.0);
+
         self.latency = Latency {
             current,
             average,

@@ -59,8 +59,11 @@ impl CallPool {
     ) -> Result<PeerResponse, ClientError> {
         let peer =
             PeerUrl::parse(url).ok_or_else(|| ClientError::BadUrl { url: url.to_owned() })?;
-        let exchanged = tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await;
-        exchanged.unwrap_or_else(|_| Err(NoResponse::late(timeout))).map_err(|error| error.at(url))
+
+        match tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await {
+            Ok(exchanged) => exchanged.map_err(|error| error.at(url)),
+            Err(_elapsed) => Err(NoResponse::late(timeout).at(url)),
+        }
     }
 
     async fn exchange(
@@ -70,16 +73,21 @@ impl CallPool {
         timeout: Duration,
     ) -> Result<PeerResponse, NoResponse> {
         let _slot = self.slots.acquire().await.map_err(NoResponse::other)?;
-        if let Some(kept) = self.take(url)
-            && let Ok(response) = self.exchange_on(kept, url, call).await
-        {
-            return Ok(response);
+
+        // The peer may have closed a kept connection, so a failure on it is not final.
+        if let Some(kept) = self.take(url) {
+            let exchanged = self.exchange_on(kept, url, call).await;
+            if let Ok(response) = exchanged {
+                return Ok(response);
+            }
         }
+
         let connection =
             Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await?;
         self.exchange_on(connection, url, call).await
     }
 
+    /// Makes the call on `connection`, and keeps the connection if the whole response has arrived.
     async fn exchange_on(
         &self,
         mut connection: Connection,
@@ -90,9 +98,11 @@ impl CallPool {
         *request.method_mut() = call.method.clone();
         *request.uri_mut() = call.path.parse::<Uri>().map_err(NoResponse::other)?;
         *request.headers_mut() = call.headers.clone();
+
         let (head, body) = connection.send(request).await?.into_parts();
         let body = read_up_to(body, limits::FORWARD_RESPONSE_BYTES_MAX).await;
         let body = body.ok_or_else(|| NoResponse::other("response is too long or incomplete"))?;
+
         self.keep(Kept { connection, url: url.clone(), used: Instant::now() });
         Ok(PeerResponse { status: head.status, headers: head.headers, body })
     }
@@ -101,15 +111,17 @@ impl CallPool {
     /// still open at the other end. Closes connections that have been idle for too long.
     fn take(&self, url: &PeerUrl) -> Option<Connection> {
         let mut kept = self.kept.lock();
-        kept.retain(|one| one.used.elapsed() < limits::PIPELINE_IDLE_MAX);
-        let position = kept.iter().rposition(|one| one.url == *url)?;
+        kept.retain(|idle| idle.used.elapsed() < limits::PIPELINE_IDLE_MAX);
+
+        let position = kept.iter().rposition(|idle| idle.url == *url)?;
         Some(kept.remove(position).connection)
     }
 
-    fn keep(&self, one: Kept) {
+    /// Stores a connection for reuse, or closes it if the pool is full.
+    fn keep(&self, idle: Kept) {
         let mut kept = self.kept.lock();
         if kept.len() < limits::POOL_KEPT_MAX {
-            kept.push(one);
+            kept.push(idle);
         }
     }
 }

@@ -7,6 +7,8 @@
 //!             [`limits::CLIENT_BODY_BYTES_MAX`].
 //! Source:     internals/peer-protocol.md.
 
+use std::error::Error as _;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,31 +75,39 @@ impl ClientError {
 }
 
 /// Why a request got no response.
-pub(crate) struct NoResponse(Fault, String);
+pub(crate) struct NoResponse {
+    fault: Fault,
+    reason: String,
+}
 
 impl NoResponse {
     pub(crate) fn late(timeout: Duration) -> Self {
-        Self(Fault::Timeout, format!("no response within {timeout:?}"))
+        Self { fault: Fault::Timeout, reason: format!("no response within {timeout:?}") }
     }
 
     pub(crate) fn other(reason: impl ToString) -> Self {
-        Self(Fault::Other, reason.to_string())
+        Self { fault: Fault::Other, reason: reason.to_string() }
     }
 
     pub(crate) fn at(self, url: &str) -> ClientError {
-        ClientError::Unreachable { url: url.to_owned(), failure: self.0, reason: self.1 }
+        ClientError::Unreachable { url: url.to_owned(), failure: self.fault, reason: self.reason }
     }
 }
 
 impl From<DialError> for NoResponse {
     fn from(error: DialError) -> Self {
-        let mut causes = std::iter::successors(std::error::Error::source(&error), |it| it.source());
         let fault = match error {
             DialError::Timeout(_) => Fault::Timeout,
-            _ => causes.find_map(|it| it.downcast_ref()).map_or(Fault::Other, Fault::of),
+            _ => io_cause(&error).map_or(Fault::Other, Fault::of),
         };
-        Self(fault, with_causes(&error))
+        Self { fault, reason: with_causes(&error) }
     }
+}
+
+/// Returns the first I/O error among the causes of `error`.
+fn io_cause(error: &DialError) -> Option<&io::Error> {
+    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+    causes.find_map(|cause| cause.downcast_ref())
 }
 
 /// A request without its URL.
@@ -117,8 +127,12 @@ impl Call {
     /// Creates a GET request without headers.
     #[must_use]
     pub fn get(path: &str) -> Self {
-        let (path, headers, body) = (path.to_owned(), HeaderMap::new(), Bytes::new());
-        Self { method: Method::GET, path, headers, body }
+        Self {
+            method: Method::GET,
+            path: path.to_owned(),
+            headers: HeaderMap::new(),
+            body: Bytes::new(),
+        }
     }
 }
 
@@ -185,8 +199,11 @@ impl Client {
     ) -> Result<PeerResponse, ClientError> {
         let peer =
             PeerUrl::parse(url).ok_or_else(|| ClientError::BadUrl { url: url.to_owned() })?;
-        let exchanged = tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await;
-        exchanged.unwrap_or_else(|_| Err(NoResponse::late(timeout))).map_err(|error| error.at(url))
+
+        match tokio::time::timeout(timeout, self.exchange(&peer, call, timeout)).await {
+            Ok(exchanged) => exchanged.map_err(|error| error.at(url)),
+            Err(_elapsed) => Err(NoResponse::late(timeout).at(url)),
+        }
     }
 
     async fn exchange(
@@ -195,13 +212,15 @@ impl Client {
         call: Call,
         timeout: Duration,
     ) -> Result<PeerResponse, NoResponse> {
-        let opened = Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await;
-        let mut connection = opened?;
+        let mut connection =
+            Connection::open(&self.connector, url, timeout, limits::IO_TIMEOUT).await?;
+
         let mut request = Request::new(full(call.body));
         *request.method_mut() = call.method;
         *request.uri_mut() = call.path.parse::<Uri>().map_err(NoResponse::other)?;
         *request.headers_mut() = call.headers;
         let response = connection.send(request).await?;
+
         let (head, body) = response.into_parts();
         let body = read_up_to(body, limits::CLIENT_BODY_BYTES_MAX).await;
         let body = body.ok_or_else(|| NoResponse::other("response is too long or incomplete"))?;
@@ -233,10 +252,11 @@ impl Client {
         timeout: Duration,
     ) -> Result<(ClusterId, Vec<Member>), ClientError> {
         let response = self.ok(url, "/members", timeout).await?;
-        let id = headers::parse_id(&headers::text(&response.headers, &headers::CLUSTER_ID));
-        let id = id.ok_or_else(|| malformed(url, &"no cluster ID"))?;
-        let members = membership::json::members_from_json(&response.body);
-        Ok((ClusterId(id.0), members.map_err(|error| malformed(url, &with_causes(&error)))?))
+
+        let cluster_id = response.cluster_id().ok_or_else(|| malformed(url, &"no cluster ID"))?;
+        let members = membership::json::members_from_json(&response.body)
+            .map_err(|error| malformed(url, &with_causes(&error)))?;
+        Ok((cluster_id, members))
     }
 
     /// Returns the versions of one member, from the first of its `urls` with a valid response.
@@ -273,6 +293,7 @@ impl Client {
         if response.status == StatusCode::OK {
             return Ok(response);
         }
+
         let text: String =
             String::from_utf8_lossy(&response.body).trim_end().chars().take(200).collect();
         Err(ClientError::Refused { url: url.to_owned(), status: response.status, text })

@@ -209,6 +209,8 @@ impl Connection {
             let io = TokioIo::new(TimedIo::new(io, stall));
             let (sender, connection) =
                 Builder::new().title_case_headers(true).handshake::<_, OutBody>(io).await?;
+
+            // hyper does the connection's I/O in a future of its own, which a task must poll.
             let (driver, dropped) = oneshot::channel();
             executor::spawn(async move {
                 tokio::select! {
@@ -217,6 +219,7 @@ impl Connection {
                     _dropped = dropped => {}
                 }
             });
+
             Ok(Self { sender, host: url.host_header(), _driver: driver })
         })
     }
@@ -255,6 +258,8 @@ pub(crate) async fn read_up_to(mut body: Incoming, limit: usize) -> Option<Bytes
     loop {
         let frame = tokio::time::timeout(limits::IO_TIMEOUT, body.frame()).await.ok()?;
         let Some(frame) = frame else { return Some(read.into()) };
+
+        // A frame without data holds trailers, which are ignored.
         let Ok(data) = frame.ok()?.into_data() else { continue };
         if read.len() + data.len() > limit {
             return None;

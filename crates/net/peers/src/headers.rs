@@ -32,7 +32,7 @@ pub(crate) const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
 const LOCAL_MIN_CLUSTER_VERSION: &str = "3.0.0";
 const VERSION_WHEN_ABSENT: &str = "2.0.0";
 
-/// Converts a configured string to a header value.
+/// Converts a configured string to a header value, which is empty if the string is not valid there.
 pub(crate) fn value(text: &str) -> HeaderValue {
     HeaderValue::from_str(text).unwrap_or(HeaderValue::from_static(""))
 }
@@ -44,7 +44,9 @@ pub(crate) fn request_headers(options: &Options) -> HeaderMap {
     name_release(options, &mut headers);
     headers.insert(MIN_CLUSTER_VERSION, HeaderValue::from_static(LOCAL_MIN_CLUSTER_VERSION));
     headers.insert(CLUSTER_ID, value(&options.cluster_id.to_string()));
-    headers.extend(options.fingerprint.map(|it| (ETCH_FINGERPRINT, HeaderValue::from(it))));
+    if let Some(fingerprint) = options.fingerprint {
+        headers.insert(ETCH_FINGERPRINT, HeaderValue::from(fingerprint));
+    }
     headers.insert(PEER_URLS, value(&options.local_peer_urls.join(",")));
     headers
 }
@@ -54,12 +56,16 @@ pub(crate) fn request_headers(options: &Options) -> HeaderMap {
 pub(crate) fn head(start: &str, headers: &HeaderMap) -> Vec<u8> {
     let mut head = start.as_bytes().to_vec();
     for (name, value) in headers {
+        // Go capitalises the first letter of the name, and each letter after a hyphen.
         let mut previous = b'-';
         for byte in name.as_str().bytes() {
             head.push(if previous == b'-' { byte.to_ascii_uppercase() } else { byte });
             previous = byte;
         }
-        head.extend([b": ", value.as_bytes(), b"\r\n"].into_iter().flatten());
+
+        head.extend_from_slice(b": ");
+        head.extend_from_slice(value.as_bytes());
+        head.extend_from_slice(b"\r\n");
     }
     head.extend_from_slice(b"\r\n");
     head
@@ -94,8 +100,10 @@ pub(crate) fn text(headers: &HeaderMap, name: &HeaderName) -> String {
 /// Parses a member ID in a header or path, which is hexadecimal.
 pub(crate) fn parse_id(text: &str) -> Option<NodeId> {
     // `from_str_radix` accepts a sign, Go does not.
-    let hex = text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    hex.then(|| u64::from_str_radix(text, 16).ok().map(NodeId)).flatten()
+    if !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return None;
+    }
+    u64::from_str_radix(text, 16).ok().map(NodeId)
 }
 
 /// The first two numbers of a version.
@@ -103,14 +111,15 @@ pub(crate) fn parse_id(text: &str) -> Option<NodeId> {
 pub(crate) struct MajorMinor(u64, u64);
 
 impl MajorMinor {
+    /// Parses `MAJOR.MINOR.PATCH`, and ignores a pre-release or build suffix.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let release = text.split(['-', '+']).next().unwrap_or_default();
-        let mut parts = release.split('.').map(|part| {
-            let digits = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-            digits.then(|| part.parse::<u64>().ok()).flatten()
-        });
-        let (major, minor, _patch) = (parts.next()??, parts.next()??, parts.next()??);
-        parts.next().is_none().then_some(Self(major, minor))
+        let (major, rest) = release.split_once('.')?;
+        let (minor, patch) = rest.split_once('.')?;
+
+        // The patch number is not used, but it must be the last part, and a number.
+        let _patch: u64 = patch.parse().ok()?;
+        Some(Self(major.parse().ok()?, minor.parse().ok()?))
     }
 
     fn of_header(headers: &HeaderMap, name: &HeaderName) -> Option<Self> {
@@ -118,8 +127,8 @@ impl MajorMinor {
         Self::parse(if text.is_empty() { VERSION_WHEN_ABSENT } else { &text })
     }
 
-    /// Returns whether a peer of this version, which is older than `local`, supports streams. The
-    /// versions that do are those in etcd's own table.
+    /// Returns whether a peer of this version supports streams. A version older than `local` must
+    /// be in etcd's own table.
     pub(crate) fn supports_streams(self, local: Self) -> bool {
         let listed = matches!(self, Self(2, 1..=3) | Self(3, 0..=7));
         self >= local || listed
@@ -139,6 +148,7 @@ pub(crate) fn check_compatible(
     cluster_id: ClusterId,
 ) -> Result<(), &'static str> {
     let local = MajorMinor::parse(local_version).ok_or(INCOMPATIBLE_VERSION)?;
+
     // Go etcd panics if `X-Server-Version` or `X-Min-Cluster-Version` is not a version; here such a
     // request only counts as incompatible.
     let server = MajorMinor::of_header(headers, &SERVER_VERSION).ok_or(INCOMPATIBLE_VERSION)?;
@@ -146,6 +156,7 @@ pub(crate) fn check_compatible(
     if server < MajorMinor(3, 0) || min > local {
         return Err(INCOMPATIBLE_VERSION);
     }
+
     if text(headers, &CLUSTER_ID) != cluster_id.to_string() {
         return Err(CLUSTER_ID_MISMATCH);
     }

@@ -46,7 +46,7 @@ pub const SNAPSHOT_CHUNKS_QUEUED: usize = 2;
 /// Size in bytes of the body of a request for [`crate::PeerApi::extra`] (as in etcd 3.7); larger
 /// ones are refused with status 413.
 pub const EXTRA_BODY_BYTES_MAX: usize = 64 * 1024;
-/// Maximum number of bytes read from a peer's error response; the rest is ignored.
+/// Size in bytes of a peer's error response; a longer body is treated as empty.
 pub const ERROR_BODY_BYTES_MAX: usize = 4096;
 /// Size in bytes of a response to [`crate::client`]; the call fails if it is larger.
 pub const CLIENT_BODY_BYTES_MAX: usize = 16 * 1024 * 1024;

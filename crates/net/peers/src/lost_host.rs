@@ -28,7 +28,7 @@ const PROBE_LEAD: Duration = Duration::from_millis(300);
 const ATTEMPTS_PER_ELECTION_TIMEOUT: u32 = 20;
 /// Number of connections that must fail, so that a single lost packet causes no false alarm.
 const ATTEMPTS: usize = 2;
-/// An attempt may take this many round trips.
+/// The timeout of a connection attempt is at least this many round trips.
 const TIMEOUT_FACTOR: u32 = 4;
 /// The assumed round trip before the first response. It keeps the estimate low if the peer happens
 /// to be paused during the first requests.
@@ -37,11 +37,6 @@ const FIRST_ROUND_TRIP: Duration = Duration::from_millis(10);
 /// When a peer was last heard from, and how long a round trip to it takes.
 pub(crate) struct Contact {
     heard_at: Mutex<Option<Instant>>,
-    /// When the peer last responded to a status request. Detecting a lost host uses only
-    /// `heard_at`.
-    pub(crate) responded_at: Mutex<Option<Instant>>,
-    /// When the peer last sent a message with `POST /raft`.
-    pub(crate) posted_at: Mutex<Option<Instant>>,
     round_trip: Mutex<Option<Duration>>,
     /// Whether the peer has sent a heartbeat since it was last tested.
     is_watched: AtomicBool,
@@ -51,8 +46,12 @@ pub(crate) struct Contact {
 
 impl Contact {
     pub(crate) fn new(silence: SharedTimer) -> Self {
-        let (heard_at, responded_at, posted_at, round_trip, is_watched) = Default::default();
-        Self { heard_at, responded_at, posted_at, round_trip, is_watched, silence }
+        Self {
+            heard_at: Mutex::default(),
+            round_trip: Mutex::default(),
+            is_watched: AtomicBool::new(false),
+            silence,
+        }
     }
 
     /// Records how long a request took on an open connection.
@@ -86,6 +85,8 @@ pub(crate) fn note_heartbeat(core: &PeerCore) {
 pub(crate) fn note_data(core: &PeerCore, now: Instant) {
     let mut heard_at = core.contact.heard_at.lock();
     *heard_at = Some(now);
+
+    // Without an interval, `--detect-lost-host` is off.
     let Some(interval) = core.shared.options.network.heartbeat_interval else { return };
     if core.contact.is_watched.load(Ordering::Relaxed) {
         core.contact.silence.set(now + silence_max(interval, core.shared.options.election_timeout));
@@ -107,35 +108,49 @@ pub(crate) async fn run(core: Arc<PeerCore>, heartbeat_interval: Duration) {
         (heartbeat_interval / 2).max(election_timeout / ATTEMPTS_PER_ELECTION_TIMEOUT);
     loop {
         contact.silence.fired().await;
+
+        // Data may have arrived since the timer fired.
         let heard_at = contact.heard_at();
         if heard_at.is_none_or(|at| at.elapsed() < silence_max) {
             continue;
         }
         contact.is_watched.store(false, Ordering::Relaxed);
+
         // A member that has handed over its leadership is expected to fall silent.
         if !core.shared.api.is_leader(core.id) {
             continue;
         }
-        if !is_unreachable(&core, attempt_timeout).await {
+
+        let is_lost = is_unreachable(&core, attempt_timeout).await;
+        if !is_lost {
             tracing::info!(peer = %core.id, "the last leader is silent, but its machine answers");
         } else if contact.heard_at() == heard_at {
+            // The failed attempts count only because no data has arrived during them either.
             tracing::warn!(peer = %core.id, "the last leader's machine does not answer");
             core.shared.api.exited(core.id);
         }
     }
 }
 
+/// Returns whether the peer's machine neither accepts nor refuses any of [`ATTEMPTS`] connections.
 async fn is_unreachable(core: &PeerCore, timeout_min: Duration) -> bool {
     // Probe with plain TCP: the peer's kernel accepts that even while the process is paused, but a
     // TLS handshake would need the process.
     let Some(url) = core.picker.pick().map(|url| url.without_tls()) else { return false };
     let time_limit = timeout_min.max(TIMEOUT_FACTOR * core.contact.round_trip());
+
     for _ in 0..ATTEMPTS {
         let attempt =
             timeout(time_limit, core.shared.options.network.connector.connect(&url)).await;
-        match attempt.map(|connected| connected.map_err(|error| error.kind())) {
-            Err(_) | Ok(Err(ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)) => {}
-            Ok(_) => return false,
+        let is_silent = match attempt {
+            Err(_elapsed) => true,
+            Ok(Err(error)) => {
+                matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)
+            }
+            Ok(Ok(_connection)) => false,
+        };
+        if !is_silent {
+            return false;
         }
     }
     true

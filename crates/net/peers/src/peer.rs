@@ -40,7 +40,7 @@ use queue::Refused;
 pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) api: Arc<dyn PeerApi>,
-    /// Runs the pipeline and outgoing snapshots.
+    /// Runs the pipeline and snapshot transfers.
     pub(crate) runtime: Handle,
     /// Runs streams, probes and accepted connections.
     pub(crate) executor: Executor,
@@ -99,6 +99,7 @@ pub(crate) struct PeerCore {
     pub(crate) activity: Activity,
     pub(crate) contact: Contact,
     pub(crate) stats: Arc<PeerStats>,
+    /// Wakes the probe task in each round that has probes.
     pub(crate) probe_due: Notify,
     append_slot: StreamSlot,
     message_slot: StreamSlot,
@@ -132,7 +133,9 @@ impl PeerCore {
     fn dropped(&self, is_append: bool) {
         self.stats.dropped_outgoing.add(1);
         self.stats.send_failures.add(1);
-        self.stats.follower.failed.add(usize::from(is_append));
+        if is_append {
+            self.stats.follower.failed.add(1);
+        }
     }
 }
 
@@ -154,7 +157,9 @@ pub(crate) struct Peer {
     pub(crate) core: Arc<PeerCore>,
     pipeline: queue::Sender,
     relation: Relation,
+    /// The tasks on the runtime: pipeline workers and outgoing snapshots.
     tasks: Mutex<JoinSet<()>>,
+    /// Dropping these handles cancels the stream readers, the probe and the lost host detection.
     _executor_tasks: Vec<Task<()>>,
 }
 
@@ -176,26 +181,21 @@ impl Peer {
             append_slot: StreamSlot::default(),
             message_slot: StreamSlot::default(),
         });
+
         let mut tasks = JoinSet::new();
         let pipeline = pipeline::start(&core, &mut tasks);
-        let (executor, mut running) = (&shared.executor, Vec::new());
-        if relation == Relation::Member {
-            for kind in StreamKind::ALL {
-                let reader = stream_reader::run(Arc::clone(&core), kind);
-                running.push(executor.spawn(Priority::Normal, reader));
-            }
-            running.push(executor.spawn(Priority::Normal, probe::run(Arc::clone(&core))));
-            if let Some(interval) = shared.options.network.heartbeat_interval {
-                let watch = lost_host::run(Arc::clone(&core), interval);
-                running.push(executor.spawn(Priority::Urgent, watch));
-            }
-        }
-        Self { core, pipeline, relation, tasks: Mutex::new(tasks), _executor_tasks: running }
+        let _executor_tasks = match relation {
+            Relation::Member => spawn_member_tasks(&core),
+            Relation::Remote => Vec::new(),
+        };
+        Self { core, pipeline, relation, tasks: Mutex::new(tasks), _executor_tasks }
     }
 
     /// Queues a message on an open stream until [`Peer::flush`], or on the pipeline if there is no
     /// stream.
-    pub(crate) fn send(&self, message: Message) -> Result<(), Dropped> {
+    pub(crate) fn send(&self, mut message: Message) -> Result<(), Dropped> {
+        // The streams that may carry the message, in order of preference. The append stream takes
+        // a read index only if it can share the write of an append.
         let kinds: &[StreamKind] = match (self.relation, message.message_type) {
             (Relation::Remote, _) => &[],
             (Relation::Member, MessageType::App) => &[StreamKind::Append, StreamKind::Message],
@@ -203,7 +203,8 @@ impl Peer {
             (Relation::Member, _) => &[StreamKind::Message],
         };
         let is_append = message.message_type == MessageType::App;
-        let mut message = message;
+
+        // A stream returns the message if it is not open, or does not carry that message.
         for &kind in kinds {
             match self.core.slot(kind).push(message) {
                 Ok(()) => return Ok(()),
@@ -214,10 +215,13 @@ impl Peer {
                 }
             }
         }
-        self.pipeline.try_send(message).map_err(|_full| {
+
+        let queued = self.pipeline.try_send(message);
+        if queued.is_err() {
             self.core.dropped(is_append);
-            Dropped
-        })
+            return Err(Dropped);
+        }
+        Ok(())
     }
 
     /// Writes the messages that are queued on the streams, with one write for each stream.
@@ -239,11 +243,31 @@ impl Peer {
 
     /// Sends a snapshot in a separate task, which also reports the result.
     pub(crate) fn send_snapshot(&self, message: Message, body: Box<dyn SnapshotBody>) {
+        // The set keeps a finished task until it is joined, so it would grow with each snapshot.
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
+
         let task = snapshot::send(Arc::clone(&self.core), message, body);
         tasks.spawn_on(task, &self.core.shared.runtime);
     }
+}
+
+/// Starts the tasks that a member has in addition to the pipeline.
+fn spawn_member_tasks(core: &Arc<PeerCore>) -> Vec<Task<()>> {
+    let executor = &core.shared.executor;
+    let mut tasks = Vec::new();
+
+    for kind in StreamKind::ALL {
+        let reader = stream_reader::run(Arc::clone(core), kind);
+        tasks.push(executor.spawn(Priority::Normal, reader));
+    }
+    tasks.push(executor.spawn(Priority::Normal, probe::run(Arc::clone(core))));
+
+    if let Some(interval) = core.shared.options.network.heartbeat_interval {
+        let detection = lost_host::run(Arc::clone(core), interval);
+        tasks.push(executor.spawn(Priority::Urgent, detection));
+    }
+    tasks
 }
 
 impl Drop for Peer {
@@ -253,6 +277,7 @@ impl Drop for Peer {
         for kind in StreamKind::ALL {
             self.core.slot(kind).close();
         }
+
         if self.core.activity.since().is_some() {
             tracing::info!(peer = %self.core.id, "stopped peer");
         }

@@ -30,6 +30,7 @@ type Queue = Arc<Mutex<queue::Receiver>>;
 pub(crate) fn start(core: &Arc<PeerCore>, tasks: &mut JoinSet<()>) -> queue::Sender {
     let (sender, receiver) =
         queue::bounded(limits::PIPELINE_QUEUE_MAX, limits::PIPELINE_QUEUE_BYTES_MAX);
+
     let queue: Queue = Arc::new(Mutex::new(receiver));
     for _worker in 0..limits::PIPELINE_WORKERS {
         let worker = work(Arc::clone(core), Arc::clone(&queue));
@@ -58,20 +59,26 @@ struct Kept {
     used: Instant,
 }
 
+/// Sends messages from the queue one at a time, until the peer is dropped.
 async fn work(core: Arc<PeerCore>, queue: Queue) {
     let mut kept = None;
     loop {
         let message = queue.lock().await.recv().await;
         let Some(message) = message else { return };
+
         let is_append = message.message_type == MessageType::App;
         let body = message.encode();
         let Some(url) = core.picker.pick() else {
             report(&core, &PostError::NoUrl, is_append);
             continue;
         };
+
+        // `post` sends a message again if a reused connection fails. Proposals and read requests
+        // must not arrive twice, so they get a new connection.
         if matches!(message.message_type, MessageType::Prop | MessageType::ReadIndex) {
             kept = None;
         }
+
         let began = Instant::now();
         match post(&core, &mut kept, &url, &body).await {
             Ok(()) => {
@@ -91,26 +98,29 @@ async fn work(core: Arc<PeerCore>, queue: Queue) {
     }
 }
 
+/// Counts a message that was not delivered, and tells the member.
 fn report(core: &PeerCore, error: &PostError, is_append: bool) {
-    core.stats.follower.failed.add(usize::from(is_append));
+    if is_append {
+        core.stats.follower.failed.add(1);
+    }
     tracing::debug!(peer = %core.id, %error, "message was not delivered");
     core.stats.send_failures.add(1);
+
     core.shared.api.unreachable(core.id);
     if matches!(error, PostError::Removed) {
         core.shared.api.removed_from_cluster();
     }
 }
 
+/// Posts an encoded message, on the `kept` connection if that is still usable. After a success,
+/// `kept` holds the connection that was used.
 async fn post(
     core: &PeerCore,
     kept: &mut Option<Kept>,
     url: &PeerUrl,
     body: &Bytes,
 ) -> Result<(), PostError> {
-    if let Some(mut reused) = kept.take()
-        && reused.url == *url
-        && reused.used.elapsed() < limits::PIPELINE_IDLE_MAX
-    {
+    if let Some(mut reused) = take_reusable(kept, url) {
         // The peer may have closed the reused connection. In that case the message is sent again on
         // a new one; the messages sent here may safely arrive twice.
         let request = request(core, body);
@@ -119,10 +129,19 @@ async fn post(
             return finish(response, reused.connection, url, kept).await;
         }
     }
+
     let mut connection = core.dial(url, limits::IO_TIMEOUT).await?;
     let request = request(core, body);
     let response = connection.send_within(request, limits::PIPELINE_POST_TIMEOUT).await?;
     finish(response, connection, url, kept).await
+}
+
+/// Takes the kept connection. Closes it instead if it leads to another URL, or has been idle for so
+/// long that the peer may be about to close it.
+fn take_reusable(kept: &mut Option<Kept>, url: &PeerUrl) -> Option<Kept> {
+    let kept = kept.take()?;
+    let is_reusable = kept.url == *url && kept.used.elapsed() < limits::PIPELINE_IDLE_MAX;
+    is_reusable.then_some(kept)
 }
 
 fn request(core: &PeerCore, body: &Bytes) -> Request<crate::dial::OutBody> {
@@ -144,18 +163,14 @@ async fn finish(
 ) -> Result<(), PostError> {
     let status = response.status();
     let body = read_up_to(response.into_body(), limits::ERROR_BODY_BYTES_MAX).await;
-    match status {
-        StatusCode::NO_CONTENT => {
-            *kept = Some(Kept { connection, url: url.clone(), used: Instant::now() });
-            Ok(())
-        }
-        _ => {
-            let text = body.unwrap_or_default();
-            let text = String::from_utf8_lossy(&text).trim_end().to_owned();
-            if headers::tells_of_removal(status, &text) {
-                return Err(PostError::Removed);
-            }
-            Err(PostError::Refused { status, text })
-        }
+    if status == StatusCode::NO_CONTENT {
+        *kept = Some(Kept { connection, url: url.clone(), used: Instant::now() });
+        return Ok(());
     }
+
+    let text = String::from_utf8_lossy(&body.unwrap_or_default()).trim_end().to_owned();
+    if headers::tells_of_removal(status, &text) {
+        return Err(PostError::Removed);
+    }
+    Err(PostError::Refused { status, text })
 }

@@ -26,13 +26,14 @@ impl RecentWarnings {
     /// that counts as logged.
     pub fn admit_refusal(&self, host: Option<IpAddr>, reason: &str) -> bool {
         // Digits are left out because some reasons contain the current time.
-        let reason = reason.replace(|it: char| it.is_ascii_digit(), "");
+        let reason = reason.replace(|character: char| character.is_ascii_digit(), "");
         self.admit(format!("{host:?} {reason}"))
     }
 
     fn admit_at(&self, text: String, now: Instant) -> bool {
         let mut recent = self.0.lock();
         recent.retain(|_, logged| now.saturating_duration_since(*logged) < REPEAT_AFTER);
+
         if recent.len() >= WARNINGS_MAX || recent.contains_key(&text) {
             return false;
         }

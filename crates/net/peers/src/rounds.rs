@@ -21,10 +21,17 @@ pub(crate) struct Round {
 }
 
 pub(crate) struct Rounds {
-    /// When the next round is due, and its number; `None` while there are no peers.
-    next: Mutex<Option<(Instant, u64)>>,
+    /// `None` while there are no peers.
+    next: Mutex<Option<NextRound>>,
     /// Fires when a round times out waiting for a message.
     overdue: SharedTimer,
+}
+
+#[derive(Clone, Copy)]
+struct NextRound {
+    due: Instant,
+    /// Counts the rounds from 1, to choose those with probes.
+    number: u64,
 }
 
 impl Rounds {
@@ -36,7 +43,7 @@ impl Rounds {
     pub(crate) fn start(&self) {
         let mut next = self.next.lock();
         if next.is_none() {
-            *next = Some((self.plan(Instant::now()), 1));
+            *next = Some(self.schedule(1, Instant::now()));
         }
     }
 
@@ -50,18 +57,24 @@ impl Rounds {
     pub(crate) fn take(&self) -> Option<Round> {
         let now = Instant::now();
         let mut next = self.next.lock();
-        let (_, number) = next.filter(|(due, _)| now >= *due)?;
-        *next = Some((self.plan(now), number + 1));
+        let NextRound { due, number } = (*next)?;
+        if now < due {
+            return None;
+        }
+
+        *next = Some(self.schedule(number + 1, now));
         Some(Round { now, has_probes: number.is_multiple_of(limits::ROUNDS_PER_PROBE) })
     }
 
+    /// Waits until a round can wait no longer for a message from raft.
     pub(crate) async fn overdue(&self) {
         self.overdue.fired().await;
     }
 
-    fn plan(&self, now: Instant) -> Instant {
+    /// Returns the round that follows `now`, and sets the timer for when it will be overdue.
+    fn schedule(&self, number: u64, now: Instant) -> NextRound {
         let due = now + limits::LINK_ROUND_INTERVAL;
         self.overdue.set(due + limits::LINK_ROUND_WAIT_MAX);
-        due
+        NextRound { due, number }
     }
 }

@@ -1,4 +1,4 @@
-//! The peer listener: connections, their time limits and the table of paths.
+//! The peer listener: accepts connections, limits their number and time, and serves their requests.
 //!
 //! Owns:       accepted connections.
 //! Uses:       the request handlers in the modules of `server`.
@@ -124,6 +124,7 @@ pub(crate) async fn serve(
 ) {
     let permits = Arc::new(Semaphore::new(transport.shared().options.network.connections_max));
     let mut connections = JoinSet::new();
+
     loop {
         let accepted = tokio::select! {
             _ = stopped.wait_for(|stopped| *stopped) => break,
@@ -131,18 +132,25 @@ pub(crate) async fn serve(
             accepted = accept(&listener, &permits) => accepted,
         };
         let Some((permit, socket)) = accepted else { continue };
-        let (serving, handshake) = (transport.clone(), handshake.clone());
+
+        // The handshake runs in the connection's task, so a slow one does not delay the listener.
+        let serving = transport.clone();
+        let handshake = handshake.clone();
         let task = transport.shared().executor.spawn(Priority::Normal, async move {
             if let Some(io) = socket.open(handshake).await {
                 serve_connection(serving, io).await;
             }
             drop(permit);
         });
-        // The task never ends if the executor stops first.
+        // If the executor stops first, awaiting the task would panic without `fallible`.
         connections.spawn(task.fallible());
     }
+
+    // `Transport::stop` ends the streams once every `stopped` is dropped. The listener must be
+    // closed by then, or the peers would connect again.
     drop(listener);
     drop(stopped);
+
     let finished = async { while connections.join_next().await.is_some() {} };
     drop(tokio::time::timeout(STOP_TIMEOUT, finished).await);
 }
@@ -171,15 +179,21 @@ async fn serve_connection(transport: Transport, io: BoxedIo) {
     let write_timeout = transport.shared().options.network.write_timeout;
     let executor = transport.shared().executor.clone();
     let mut draining = transport.draining();
+
+    // A stream is written directly to the socket, without hyper. So when a stream is granted, the
+    // service passes it to the loop below and never responds. That loop takes the socket back.
     let (grant, mut granted) = mpsc::channel(1);
     let service = service_fn(move |request: Request<Incoming>| {
-        let (transport, grant) = (transport.clone(), grant.clone());
+        let transport = transport.clone();
+        let grant = grant.clone();
         Box::pin(async move {
             let mut reply = requests::respond(transport, request).await;
             let Some(stream) = reply.extensions_mut().remove::<Granted>() else {
                 return Ok::<_, Infallible>(reply);
             };
-            drop(grant.try_send((stream, reply.into_parts().0.headers)));
+
+            let headers = std::mem::take(reply.headers_mut());
+            drop(grant.try_send((stream, headers)));
             std::future::pending().await
         })
     });
@@ -188,11 +202,12 @@ async fn serve_connection(transport: Transport, io: BoxedIo) {
         .timer(TokioTimer::new())
         .header_read_timeout(limits::IO_TIMEOUT)
         .serve_connection(TokioIo::new(TimedIo::new(io, write_timeout)), service);
+
     let mut is_draining = false;
     let (stream, headers) = loop {
         tokio::select! {
             biased;
-            () = async { drop(draining.wait_for(|it| *it).await) }, if !is_draining => {}
+            () = async { drop(draining.wait_for(|is_set| *is_set).await) }, if !is_draining => {}
             ended = &mut connection => {
                 if let Err(error) = ended {
                     tracing::debug!(%error, "peer connection ended");
@@ -201,9 +216,15 @@ async fn serve_connection(transport: Transport, io: BoxedIo) {
             }
             Some(granted) = granted.recv() => break granted,
         }
+
+        // Only the first branch gets here: the transport is stopping. The connection is still
+        // polled, so that it can finish its current response.
         is_draining = true;
         Pin::new(&mut connection).graceful_shutdown();
     };
-    let io = connection.into_parts().io.into_inner().into_inner();
+
+    // The stream's task enforces the write timeout itself.
+    let timed_io = connection.into_parts().io.into_inner();
+    let io = timed_io.into_inner();
     executor.spawn(Priority::Urgent, stream_writer::run(stream, headers, io)).await;
 }

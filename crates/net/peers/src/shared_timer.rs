@@ -12,6 +12,8 @@ pub(crate) struct SharedTimer(Mutex<State>);
 struct State {
     timer: Timer,
     waiting: Waker,
+    /// Whether `set` found the timer already due. That poll has disarmed the timer, so the waiting
+    /// task must learn of it here.
     has_fired: bool,
 }
 
@@ -21,10 +23,12 @@ impl SharedTimer {
         Self(Mutex::new(State { timer: executor.timer(), waiting, has_fired: false }))
     }
 
-    /// Makes the timer fire at `due` instead of any other time. The waiting task is not woken.
+    /// Makes the timer fire at `due` instead of any other time. The waiting task is not woken before
+    /// then.
     pub(crate) fn set(&self, due: Instant) {
         let State { timer, waiting, has_fired } = &mut *self.0.lock();
         timer.set(due);
+
         // An unset timer keeps no waker, so register the waiting task again.
         *has_fired = timer.poll_fired(&mut Context::from_waker(waiting)).is_ready();
         if *has_fired {
@@ -40,7 +44,9 @@ impl SharedTimer {
         poll_fn(|cx| {
             let mut state = self.0.lock();
             state.waiting.clone_from(cx.waker());
-            if std::mem::take(&mut state.has_fired) {
+
+            if state.has_fired {
+                state.has_fired = false;
                 return Poll::Ready(());
             }
             state.timer.poll_fired(cx)

@@ -62,12 +62,13 @@ impl SnapshotSink for DiskSink {
         let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
         let (temporary, file) = self.create()?;
         let path = self.dir.join(format!("{index:016x}.snap.db"));
-        let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
+
+        // Syncing during the transfer keeps a large final sync from stalling the WAL.
         let synced = Arc::clone(&file);
         let write_back = WriteBack::new(move || synced.sync_data());
         Ok(Box::new(DiskWriter {
-            disk,
-            dir,
+            disk: Arc::clone(&self.disk),
+            dir: self.dir.clone(),
             temporary,
             path,
             file,
@@ -86,6 +87,7 @@ struct DiskWriter {
     file: Arc<dyn BlockFile>,
     write_back: WriteBack,
     len: u64,
+    /// Whether the file has its final name. Until then, dropping the writer deletes the file.
     finished: bool,
 }
 
@@ -97,22 +99,28 @@ impl SnapshotWriter for DiskWriter {
     }
 
     fn finish(mut self: Box<Self>) -> io::Result<()> {
+        // The file must be durable before it gets its final name.
         self.write_back.wait()?;
         self.file.sync_data()?;
+
         // If the same snapshot was received before, the new file replaces the old one.
         self.disk.rename(&self.temporary, &self.path)?;
         self.finished = true;
         self.disk.sync_dir(&self.dir)
     }
 
-    fn abort(self: Box<Self>) {}
+    fn abort(self: Box<Self>) {
+        // Dropping the writer deletes the file.
+    }
 }
 
 impl Drop for DiskWriter {
     fn drop(&mut self) {
-        if !self.finished
-            && let Err(error) = self.disk.remove_file(&self.temporary)
-        {
+        if self.finished {
+            return;
+        }
+
+        if let Err(error) = self.disk.remove_file(&self.temporary) {
             tracing::warn!(path = %self.temporary.display(), %error, "remove unfinished snapshot");
         }
     }

@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 
 use crate::api::SnapshotBody;
 use crate::client::with_causes;
-use crate::dial::{DialError, PeerUrl, read_up_to};
+use crate::dial::{DialError, OutBody, PeerUrl, read_up_to};
 use crate::peer::PeerCore;
 use crate::{headers, limits, message_codec};
 
@@ -73,6 +73,7 @@ pub(crate) fn send(
         // dropping the future would not report the result.
         let mut report = report;
         let core = &report.core;
+
         match transfer(core, &message, body).await {
             Ok(()) => {
                 core.activity.activate(core.id);
@@ -89,6 +90,7 @@ pub(crate) fn send(
     }
 }
 
+/// Sends the snapshot if the limit on concurrent transfers allows it, and records the outcome.
 async fn transfer(
     core: &PeerCore,
     message: &Message,
@@ -97,6 +99,7 @@ async fn transfer(
     let permit = core.shared.snapshots_out.try_acquire();
     let _permit = permit.map_err(|_none| SnapshotError::TooMany)?;
     let url = core.picker.pick().ok_or(SnapshotError::NoUrl)?;
+
     let transfer = core.stats.snapshots_out.begin();
     let sent = post(core, &url, message, body).await;
     match &sent {
@@ -117,43 +120,51 @@ async fn post(
     body: Box<dyn SnapshotBody>,
 ) -> Result<(), SnapshotError> {
     let mut connection = core.dial(url, limits::SNAPSHOT_STALL_TIMEOUT).await?;
+
+    // The queue is short, so the database is read only as fast as the connection takes it.
     let (chunks, queue) = mpsc::channel(limits::SNAPSHOT_CHUNKS_QUEUED);
     let reader = feed(message_codec::encode_parts(message), body, chunks);
-    let sent_body = ChunksBody { queue, ended: false };
-    let mut request = Request::new(sent_body.boxed_unsync());
-    *request.method_mut() = Method::POST;
-    *request.uri_mut() = Uri::from_static("/raft/snapshot");
-    *request.headers_mut() = headers::request_headers(&core.shared.options);
-    let octets = HeaderValue::from_static("application/octet-stream");
-    request.headers_mut().insert(header::CONTENT_TYPE, octets);
+    let request = request(core, ChunksBody { queue, ended: false });
 
     let exchange = async {
-        // The time limit for the response starts when the last chunk has been sent.
+        // The peer may refuse the snapshot before it has the whole body.
         let reply = connection.send(request);
         tokio::pin!(reply);
         tokio::select! {
             response = &mut reply => return response,
             sent = reader => core.stats.sent_bytes.add(sent),
         }
+
+        // A database can have any size, so the time limit for the response starts only now that
+        // the last chunk is queued.
         let timeout = limits::SNAPSHOT_RESPONSE_TIMEOUT;
         tokio::time::timeout(timeout, reply)
             .await
             .map_err(|_elapsed| DialError::Timeout(timeout))?
     };
     let response = exchange.await?;
+
     let status = response.status();
     let text = read_up_to(response.into_body(), limits::ERROR_BODY_BYTES_MAX).await;
-    match status {
-        StatusCode::NO_CONTENT => Ok(()),
-        _ => {
-            let text = text.unwrap_or_default();
-            let text = String::from_utf8_lossy(&text).trim_end().to_owned();
-            if headers::tells_of_removal(status, &text) {
-                return Err(SnapshotError::Removed);
-            }
-            Err(SnapshotError::Refused { status, text })
-        }
+    if status == StatusCode::NO_CONTENT {
+        return Ok(());
     }
+
+    let text = String::from_utf8_lossy(&text.unwrap_or_default()).trim_end().to_owned();
+    if headers::tells_of_removal(status, &text) {
+        return Err(SnapshotError::Removed);
+    }
+    Err(SnapshotError::Refused { status, text })
+}
+
+fn request(core: &PeerCore, body: ChunksBody) -> Request<OutBody> {
+    let mut request = Request::new(body.boxed_unsync());
+    *request.method_mut() = Method::POST;
+    *request.uri_mut() = Uri::from_static("/raft/snapshot");
+    *request.headers_mut() = headers::request_headers(&core.shared.options);
+    let octets = HeaderValue::from_static("application/octet-stream");
+    request.headers_mut().insert(header::CONTENT_TYPE, octets);
+    request
 }
 
 /// What the reader of the database passes to the request body.
@@ -170,6 +181,7 @@ async fn feed(head: Vec<Bytes>, body: Box<dyn SnapshotBody>, chunks: mpsc::Sende
     let mut sent = 0;
     let mut source = Source { head: head.into(), body, offset: 0 };
     loop {
+        // The source moves to a blocking thread for each read, and comes back with the chunk.
         let read = tokio::task::spawn_blocking(move || {
             let chunk = source.read();
             (source, chunk)
@@ -190,12 +202,14 @@ async fn feed(head: Vec<Bytes>, body: Box<dyn SnapshotBody>, chunks: mpsc::Sende
 
         // A closed queue means that the request has ended; the result of the request contains the
         // reason.
-        if chunks.send(chunk).await.is_err() || is_last {
+        let is_closed = chunks.send(chunk).await.is_err();
+        if is_closed || is_last {
             return sent;
         }
     }
 }
 
+/// The bytes of the request body: the encoded message, and then the database.
 struct Source {
     /// The parts of the message that are still to be sent.
     head: VecDeque<Bytes>,
@@ -204,7 +218,9 @@ struct Source {
 }
 
 impl Source {
+    /// Returns the next chunk. It may wait for the disk.
     fn read(&mut self) -> Chunk {
+        // Drop the parts of the message that are used up.
         while self.head.pop_front_if(|part| part.is_empty()).is_some() {}
         if let Some(part) = self.head.front_mut() {
             // The part may be a mapped file. The copy makes this thread wait for the disk, and not
@@ -217,6 +233,7 @@ impl Source {
         if left == 0 {
             return Chunk::End;
         }
+
         let size = usize::try_from(left).unwrap_or(usize::MAX).min(limits::SNAPSHOT_CHUNK_BYTES);
         let mut data = vec![0; size];
         match self.body.read_at(self.offset, &mut data) {
@@ -231,6 +248,7 @@ impl Source {
     }
 }
 
+/// The request body, which yields the chunks that [`feed`] has queued.
 struct ChunksBody {
     queue: mpsc::Receiver<Chunk>,
     ended: bool,
@@ -247,6 +265,7 @@ impl Body for ChunksBody {
         if self.ended {
             return Poll::Ready(None);
         }
+
         self.queue.poll_recv(cx).map(|chunk| match chunk {
             Some(Chunk::Data(data)) => Some(Ok(Frame::data(data))),
             Some(Chunk::End) => {
@@ -254,6 +273,8 @@ impl Body for ChunksBody {
                 None
             }
             Some(Chunk::Failed(error)) => Some(Err(error)),
+            // The reader was dropped before the end. A clean end would make the peer take a part of
+            // the database for all of it.
             None => Some(Err(io::ErrorKind::UnexpectedEof.into())),
         })
     }

@@ -49,10 +49,13 @@ pub const ROUND_TRIP_BUCKETS: usize = 16;
 impl RoundTrips {
     pub(crate) fn observe(&self, elapsed: Duration) {
         let micros = usize::try_from(elapsed.as_micros()).unwrap_or(usize::MAX);
+
+        // A time above the last bucket's bound appears only in the totals.
         let fits = |&bucket: &usize| micros <= 100 << bucket;
         if let Some(bucket) = (0..ROUND_TRIP_BUCKETS).find(fits) {
             self.buckets[bucket].add(1);
         }
+
         self.count.add(1);
         self.sum_micros.add(micros);
         self.last_micros.store(micros as u64, Ordering::Relaxed);
@@ -130,6 +133,7 @@ impl Transfer<'_> {
         if let Some(bucket) = (0..TRANSFER_BUCKETS).find(fits) {
             self.transfers.buckets[bucket].add(1);
         }
+
         self.transfers.count.add(1);
         let micros = usize::try_from(elapsed.as_micros()).unwrap_or(usize::MAX);
         self.transfers.sum_micros.add(micros);
@@ -138,9 +142,9 @@ impl Transfer<'_> {
 
     /// Records why the snapshot in `message` was not transferred.
     pub(crate) fn failed(self, message: &Message, error: String) {
-        let index = LogIndex(message.snapshot.as_ref().map_or(0, |it| it.metadata.index));
+        let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.metadata.index);
         *self.transfers.last_failure.lock() =
-            Some(Failure { to: NodeId(message.to), index, error });
+            Some(Failure { to: NodeId(message.to), index: LogIndex(index), error });
     }
 }
 
@@ -177,7 +181,7 @@ pub struct PeerStats {
     pub follower: Follower,
 }
 
-/// Counters of all peers since the start, including removed ones.
+/// Counters of the current peers and remotes.
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     peers: Mutex<BTreeMap<NodeId, Arc<PeerStats>>>,

@@ -45,6 +45,8 @@ impl TimeLimit {
         Self { limit, deadline: None }
     }
 
+    /// Returns the `result` of an I/O call, or a timeout error if calls have been blocked for the
+    /// whole limit.
     fn watch<R>(
         &mut self,
         cx: &mut Context<'_>,
@@ -55,6 +57,8 @@ impl TimeLimit {
             self.deadline = None;
             return result;
         }
+
+        // The time counts from the first blocked call, so a later call keeps the deadline.
         let deadline = self.deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(limit)));
         match deadline.as_mut().poll(cx) {
             Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),

@@ -60,11 +60,24 @@ impl Peers {
     fn find(&self, id: NodeId) -> Option<&Peer> {
         self.members.get(&id).or_else(|| self.remotes.get(&id))
     }
+
+    /// Writes the queued messages of all streams, beginning with the streams to `first`. Each write
+    /// takes a system call, which delays the writes after it.
+    fn flush(&self, first: Option<NodeId>) {
+        if let Some(peer) = first.and_then(|id| self.members.get(&id)) {
+            peer.flush();
+        }
+        for (id, peer) in &self.members {
+            if first != Some(*id) {
+                peer.flush();
+            }
+        }
+    }
 }
 
 impl Transport {
     /// Starts a transport without peers; streams and accepted connections run on `executor`, the
-    /// pipeline and outgoing snapshots on `runtime`.
+    /// pipeline and snapshot transfers on `runtime`.
     #[must_use]
     pub fn start(
         options: Options,
@@ -86,8 +99,12 @@ impl Transport {
             foreign_peer_at: None.into(),
             has_had_leader: AtomicBool::new(false),
         });
-        let (stopped, draining) = (watch::Sender::new(false), watch::Sender::new(false));
+        let stopped = watch::Sender::new(false);
+        let draining = watch::Sender::new(false);
         let rounds = Arc::new(Rounds::new(SharedTimer::new(executor)));
+
+        // The transport owns the task for overdue rounds. If that task held a strong reference,
+        // the transport would never be dropped.
         Self(Arc::new_cyclic(|inner| {
             let overdue = run_overdue_rounds(Weak::clone(inner), Arc::clone(&rounds));
             let _overdue_rounds = executor.spawn(Priority::Urgent, overdue);
@@ -99,12 +116,16 @@ impl Transport {
     /// a socket does not take is queued. If a queue is full, the message is dropped and its receiver
     /// is reported with [`PeerApi::unreachable`], once per call.
     ///
-    /// The receiver of the first message is served first. Read indexes go last, so that they can
-    /// share the write of an append.
+    /// The receiver of the first message is served first, so the caller can favour a follower whose
+    /// client is waiting.
     pub fn send(&self, mut messages: Vec<Message>) {
-        let first = messages.first().map(|message| NodeId(message.to));
+        let first_receiver = messages.first().map(|message| NodeId(message.to));
+
+        // Read indexes go last, so that they can share the write of an append. The sort is stable.
         messages.sort_by_key(|message| message.message_type == MessageType::ReadIndexResp);
         let superseded = superseded_acks(&messages);
+
+        // Queue all messages before the flush, so that each stream needs only one write.
         let mut unreachable = BTreeSet::new();
         let peers = self.0.peers.read();
         for (position, message) in messages.into_iter().enumerate() {
@@ -112,27 +133,31 @@ impl Transport {
             if to == NodeId(0) || superseded.contains(&position) {
                 continue;
             }
+
+            // A snapshot needs its database, which only `send_snapshot` has.
             if message.message_type == MessageType::Snap {
                 tracing::error!(to = %to, "snapshot message without its database, not sent");
                 unreachable.insert(to);
                 continue;
             }
-            match peers.find(to) {
-                None => tracing::debug!(to = %to, "dropped a message to an unknown member"),
-                Some(peer) => {
-                    if peer.send(message).is_err() {
-                        unreachable.insert(to);
-                    }
-                }
+
+            let Some(peer) = peers.find(to) else {
+                tracing::debug!(to = %to, "dropped a message to an unknown member");
+                continue;
+            };
+            let queued = peer.send(message);
+            if queued.is_err() {
+                unreachable.insert(to);
             }
         }
-        let first = first.and_then(|id| peers.members.get_key_value(&id));
-        let others = peers.members.iter().filter(|(id, _)| first.is_none_or(|it| it.0 != *id));
-        first.into_iter().chain(others).for_each(|(_, peer)| peer.flush());
+        peers.flush(first_receiver);
         drop(peers);
+
         for id in unreachable {
             self.0.shared.api.unreachable(id);
         }
+
+        // Link heartbeats and probes leave with raft's messages, which saves separate wake-ups.
         self.run_round_if_due();
     }
 
@@ -144,6 +169,7 @@ impl Transport {
             peer.send_snapshot(message, body);
             return;
         }
+
         tracing::warn!(to = %to, "dropped a snapshot to an unknown member");
         let shared = Arc::clone(&self.0.shared);
         let runtime = shared.runtime.clone();
@@ -156,20 +182,24 @@ impl Transport {
         self.0.shared.has_had_leader.store(true, Ordering::Relaxed);
     }
 
-    /// Adds a peer; no effect if it exists.
+    /// Adds a peer. No effect if it exists, is this member or is in [`Options::removed`], or if the
+    /// transport has stopped.
     pub fn add_peer(&self, id: NodeId, urls: &[String]) {
         let options = &self.0.shared.options;
         if id == options.local_id || options.removed.contains(&id) || *self.0.stopped.borrow() {
             return;
         }
+
         let mut peers = self.0.peers.write();
         if peers.members.contains_key(&id) {
             return;
         }
+
         tracing::info!(peer = %id, ?urls, "added peer");
         let peer = Peer::start(&self.0.shared, id, parse_urls(urls), Relation::Member);
         peers.members.insert(id, peer);
         self.0.rounds.start();
+
         // The pipeline of the new peer replaces the pipeline that the member had as a remote. raft
         // repeats the messages that were still queued there.
         let remote = peers.remotes.remove(&id);
@@ -181,10 +211,16 @@ impl Transport {
     /// entry that adds it. No effect if the member is already known or was removed, or if there are
     /// [`limits::REMOTES_MAX`] remotes.
     pub fn add_remote(&self, id: NodeId, urls: &[String]) {
-        let local = id == self.0.shared.options.local_id;
-        if local || *self.0.stopped.borrow() || self.0.peers.read().find(id).is_some() {
+        if id == self.0.shared.options.local_id || *self.0.stopped.borrow() {
             return;
         }
+
+        // Every `POST /raft` leads here, so a known sender must not need the write lock.
+        if self.0.peers.read().find(id).is_some() {
+            return;
+        }
+
+        // The sender may have been added while no lock was held.
         let mut peers = self.0.peers.write();
         if peers.find(id).is_some() || peers.remotes.len() >= limits::REMOTES_MAX {
             return;
@@ -208,6 +244,7 @@ impl Transport {
         let removed = (peers.members.remove(&id), peers.remotes.remove(&id));
         self.0.shared.stats.forget(id);
         drop(peers);
+
         // The peer is dropped only after the lock is released, because dropping it may call the
         // node.
         drop(removed);
@@ -216,17 +253,22 @@ impl Transport {
     /// Replaces the set of peers. Connections to existing peers stay open, with their queued
     /// messages.
     pub fn set_peers(&self, members: &BTreeMap<NodeId, Vec<String>>) {
-        let (known, exited): (Vec<NodeId>, Vec<NodeId>) = {
+        let (known, removed): (Vec<NodeId>, Vec<NodeId>) = {
             let peers = self.0.peers.read();
             let all: BTreeSet<NodeId> =
                 peers.members.keys().chain(peers.remotes.keys()).copied().collect();
             all.into_iter().partition(|id| members.contains_key(id))
         };
-        exited.into_iter().for_each(|id| self.remove_peer(id));
+
+        for id in removed {
+            self.remove_peer(id);
+        }
+
         for (id, urls) in members {
             if known.contains(id) {
                 self.update_peer(*id, urls);
             }
+            // A known ID may so far be only a remote, which now becomes a peer.
             self.add_peer(*id, urls);
         }
     }
@@ -249,6 +291,7 @@ impl Transport {
 
     /// Removes all peers.
     pub fn remove_all(&self) {
+        // As in `remove_peer`, the peers are dropped only after the lock is released.
         let removed = std::mem::take(&mut *self.0.peers.write());
         drop(removed);
     }
@@ -265,15 +308,15 @@ impl Transport {
     #[must_use]
     pub fn heard_at(&self, id: NodeId) -> Option<Instant> {
         let peers = self.0.peers.read();
-        let contact = &peers.members.get(&id)?.core.contact;
-        contact.heard_at().max(*contact.responded_at.lock())
+        let core = &peers.members.get(&id)?.core;
+        core.contact.heard_at().max(core.activity.responded_at())
     }
 
     /// Records that a member has responded to a status request. This can happen before its streams
     /// open.
     pub fn note_response(&self, id: NodeId) {
         if let Some(peer) = self.0.peers.read().members.get(&id) {
-            *peer.core.contact.responded_at.lock() = Some(Instant::now());
+            peer.core.activity.note_response();
         }
     }
 
@@ -281,17 +324,7 @@ impl Transport {
     /// member cannot open streams to them.
     #[must_use]
     pub fn posting_peers(&self, within: Duration) -> Vec<NodeId> {
-        let posts = |peer: &Peer| {
-            peer.core.contact.posted_at.lock().is_some_and(|at| at.elapsed() < within)
-        };
-        self.0
-            .peers
-            .read()
-            .members
-            .iter()
-            .filter(|(_, peer)| posts(peer))
-            .map(|(id, _)| *id)
-            .collect()
+        self.members_where(|core| core.activity.has_posted_within(within))
     }
 
     /// Returns when a member of another cluster last tried to connect.
@@ -303,8 +336,7 @@ impl Transport {
     /// Returns the connected members, ascending.
     #[must_use]
     pub fn connected_peers(&self) -> Vec<NodeId> {
-        let active = |(id, peer): (&NodeId, &Peer)| peer.core.activity.since().map(|_since| *id);
-        self.0.peers.read().members.iter().filter_map(active).collect()
+        self.members_where(|core| core.activity.since().is_some())
     }
 
     /// Returns whether the member `id` has opened both of its streams to this member.
@@ -315,7 +347,7 @@ impl Transport {
         })
     }
 
-    /// Returns the counters of all members since the start, including removed ones.
+    /// Returns the counters of the current members and remotes, ascending.
     #[must_use]
     pub fn stats(&self) -> Vec<(NodeId, Arc<PeerStats>)> {
         self.0.shared.stats.all()
@@ -376,9 +408,12 @@ impl Transport {
         // The listeners close first, because a peer connects again as soon as its stream ends.
         self.0.stopped.send_replace(true);
         drop(tokio::time::timeout(STOP_TIMEOUT, self.0.stopped.closed()).await);
+
+        // A stream is a response that never finishes by itself. Removing its peer ends it.
         self.0.draining.send_replace(true);
         self.remove_all();
         drop(tokio::time::timeout(STOP_TIMEOUT, self.0.draining.closed()).await);
+
         // Gives the runtime the chance to drop the aborted tasks.
         tokio::task::yield_now().await;
     }
@@ -395,10 +430,21 @@ impl Transport {
         self.0.peers.read().members.get(&id).map(|peer| Arc::clone(&peer.core))
     }
 
+    /// Returns the members that satisfy `predicate`, ascending.
+    fn members_where(&self, predicate: impl Fn(&PeerCore) -> bool) -> Vec<NodeId> {
+        let peers = self.0.peers.read();
+        peers.members.iter().filter(|(_, peer)| predicate(&peer.core)).map(|(id, _)| *id).collect()
+    }
+
     fn run_round_if_due(&self) {
         let Some(round) = self.0.rounds.take() else { return };
+
         let peers = self.0.peers.read();
-        peers.members.values().for_each(|peer| peer.keep_open(round));
+        for peer in peers.members.values() {
+            peer.keep_open(round);
+        }
+
+        // Without peers, rounds would wake this member for nothing. `add_peer` starts them again.
         if peers.members.is_empty() {
             self.0.rounds.stop();
         }
@@ -418,11 +464,15 @@ async fn run_overdue_rounds(inner: Weak<Inner>, rounds: Arc<Rounds>) {
 /// acknowledgement to the same leader covers them.
 fn superseded_acks(messages: &[Message]) -> BTreeSet<usize> {
     let mut superseded = BTreeSet::new();
+
+    // The messages are visited backwards, so `latest` has the next kept acknowledgement to each
+    // leader.
     let mut latest: BTreeMap<u64, &Message> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate().rev() {
         if message.message_type != MessageType::AppResp || message.reject {
             continue;
         }
+
         match latest.get(&message.to) {
             Some(later) if later.term == message.term && later.index >= message.index => {
                 superseded.insert(position);

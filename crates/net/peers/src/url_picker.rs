@@ -14,11 +14,13 @@ pub(crate) struct UrlPicker {
 struct State {
     /// The peer's current URLs, followed by its former URLs.
     urls: Vec<PeerUrl>,
-    present: usize,
+    /// Number of current URLs.
+    current_count: usize,
+    /// The position in `urls` of the URL in use.
     picked: usize,
 }
 
-/// Returns the valid URLs, in order.
+/// Returns the valid URLs in order, at most [`limits::PEER_URLS_MAX`].
 pub(crate) fn parse_urls<S: AsRef<str>>(texts: impl IntoIterator<Item = S>) -> Vec<PeerUrl> {
     texts
         .into_iter()
@@ -29,7 +31,7 @@ pub(crate) fn parse_urls<S: AsRef<str>>(texts: impl IntoIterator<Item = S>) -> V
 
 impl UrlPicker {
     pub(crate) fn new(urls: Vec<PeerUrl>) -> Self {
-        Self { state: Mutex::new(State { present: urls.len(), urls, picked: 0 }) }
+        Self { state: Mutex::new(State { current_count: urls.len(), urls, picked: 0 }) }
     }
 
     pub(crate) fn pick(&self) -> Option<PeerUrl> {
@@ -49,35 +51,38 @@ impl UrlPicker {
     /// are announced before the member is restarted with them.
     pub(crate) fn update(&self, mut urls: Vec<PeerUrl>) {
         let mut state = self.state.lock();
-        if urls == state.urls[..state.present] {
+        if urls == state.urls[..state.current_count] {
             return;
         }
-        let present = urls.len();
-        if present > 0 {
+
+        let current_count = urls.len();
+        if current_count > 0 {
             // The URLs from before earlier changes are kept too, because the URLs may change
             // several times before the member is restarted.
             let former = state.urls.iter().filter(|url| !urls.contains(url)).cloned();
             let former: Vec<PeerUrl> = former.take(limits::PEER_URLS_MAX).collect();
             urls.extend(former);
         }
-        *state = State { urls, present, picked: 0 };
+        *state = State { urls, current_count, picked: 0 };
     }
 
     /// Records that the peer was reached at `url`. If that is one of the current URLs, the former
     /// URLs are no longer needed.
     pub(crate) fn reached(&self, url: &PeerUrl) {
         let mut state = self.state.lock();
-        let present = state.present;
-        if state.urls[..present].contains(url) && state.urls.len() > present {
-            state.urls.truncate(present);
-            state.picked %= present;
+        let current_count = state.current_count;
+        let (current, former) = state.urls.split_at(current_count);
+        if current.contains(url) && !former.is_empty() {
+            state.urls.truncate(current_count);
+            // Another task may have moved on to a former URL meanwhile.
+            state.picked %= current_count;
         }
     }
 
     /// Returns the former URLs of the peer, which it may still use.
     pub(crate) fn former(&self) -> Vec<PeerUrl> {
         let state = self.state.lock();
-        state.urls[state.present..].to_vec()
+        state.urls[state.current_count..].to_vec()
     }
 }
 

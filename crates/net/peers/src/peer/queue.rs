@@ -31,7 +31,9 @@ pub(crate) struct Receiver {
 /// Creates a queue. It takes entries until it holds `bytes_max`, so one message of any size fits.
 /// Messages without entries, such as heartbeats, count only towards `messages_max`.
 pub(crate) fn bounded(messages_max: usize, bytes_max: usize) -> (Sender, Receiver) {
-    let ((sender, receiver), bytes) = (mpsc::channel(messages_max), Arc::default());
+    let (sender, receiver) = mpsc::channel(messages_max);
+    let bytes = Arc::default();
+
     let sender = Sender { queue: sender, bytes: Arc::clone(&bytes), bytes_max };
     (sender, Receiver { queue: receiver, bytes })
 }
@@ -43,6 +45,7 @@ pub(crate) fn entry_bytes(message: &Message) -> usize {
 
 impl Sender {
     pub(crate) fn try_send(&self, message: Message) -> Result<(), Refused> {
+        // Reserve a slot first, so that the bytes of a refused message are never counted.
         let permit = match self.queue.try_reserve() {
             Ok(permit) => permit,
             Err(mpsc::error::TrySendError::Full(())) => return Err(Refused::Full),
@@ -50,6 +53,7 @@ impl Sender {
                 return Err(Refused::NotTaken(Box::new(message)));
             }
         };
+
         let bytes = entry_bytes(&message);
         if bytes > 0 {
             if self.bytes.load(Ordering::Relaxed) >= self.bytes_max {
@@ -57,6 +61,7 @@ impl Sender {
             }
             self.bytes.fetch_add(bytes, Ordering::Relaxed);
         }
+
         permit.send((message, bytes));
         Ok(())
     }

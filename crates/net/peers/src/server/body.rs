@@ -26,6 +26,7 @@ pub(crate) async fn read_body(mut body: Incoming, limit: usize) -> Result<Bytes,
         }
         Ok(Bytes::from(read))
     };
+
     let timeout = limits::REQUEST_READ_TIMEOUT;
     tokio::time::timeout(timeout, read).await.unwrap_or(Err(BodyError::Broken))
 }
@@ -38,6 +39,7 @@ pub(crate) async fn next_data(body: &mut Incoming) -> Result<Option<Bytes>, Body
             None => return Ok(None),
             Some(Err(_broken)) => return Err(BodyError::Broken),
             Some(Ok(frame)) => {
+                // A frame without data holds trailers, which are ignored.
                 if let Ok(data) = frame.into_data() {
                     return Ok(Some(data));
                 }

@@ -26,6 +26,7 @@ pub(crate) async fn pipeline(transport: &Transport, request: Request<Incoming>) 
     if request.method() != Method::POST {
         return reply::wrong_method(Some("POST"));
     }
+
     let reply = match incompatible(transport, request.headers()) {
         Some(refusal) => refusal,
         None => step_one(transport, request).await,
@@ -41,13 +42,21 @@ pub(crate) fn incompatible(transport: &Transport, received: &HeaderMap) -> Optio
     let verdict = headers::check_compatible(received, version, *cluster_id)
         .and_then(|()| headers::check_fingerprint(received, *fingerprint));
     let Err(refused) = verdict else {
-        transport.shared().api.release_seen(headers::parse_id(&from)?, headers::release(received)?);
+        if let Some(id) = headers::parse_id(&from)
+            && let Some(release) = headers::release(received)
+        {
+            transport.shared().api.release_seen(id, release);
+        }
         return None;
     };
+
+    // A request that names no sender does not come from a member of any cluster.
     if refused == headers::CLUSTER_ID_MISMATCH && !from.is_empty() {
         *transport.shared().foreign_peer_at.lock() = Some(Instant::now());
     }
-    if transport.shared().warnings.admit(format!("{from}: {refused}")) {
+
+    let should_warn = transport.shared().warnings.admit(format!("{from}: {refused}"));
+    if should_warn {
         tracing::warn!(from, reason = refused, "refused a request of a peer");
     }
     Some(reply::error(StatusCode::PRECONDITION_FAILED, refused))
@@ -61,6 +70,7 @@ pub(crate) fn remember_sender(transport: &Transport, received: &HeaderMap) {
     }
 }
 
+/// Adds `from` as a remote, if its request has at least one usable peer URL.
 fn remember(transport: &Transport, received: &HeaderMap, from: NodeId) {
     let urls = headers::text(received, &headers::PEER_URLS);
     let urls: Vec<String> = urls.split(',').map(str::to_owned).collect();
@@ -69,8 +79,10 @@ fn remember(transport: &Transport, received: &HeaderMap, from: NodeId) {
     }
 }
 
+/// Reads the message in the body of `POST /raft`, and passes it to the member.
 async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
     remember_sender(transport, request.headers());
+
     let Ok(body) = read_body(request.into_body(), limits::MESSAGE_BYTES_MAX).await else {
         return closing(reply::error(StatusCode::BAD_REQUEST, "error reading raft message"));
     };
@@ -78,6 +90,7 @@ async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
     let Ok(message) = Message::decode(body) else {
         return reply::error(StatusCode::BAD_REQUEST, "error unmarshalling raft message");
     };
+
     let stats = transport.shared().stats.find(NodeId(message.from));
     stats.received_bytes.add(length);
     if message.message_type == MessageType::Snap {
@@ -86,14 +99,16 @@ async fn step_one(transport: &Transport, request: Request<Incoming>) -> Reply {
         stats.receive_failures.add(1);
         return reply::error(StatusCode::BAD_REQUEST, "wrong raft message type");
     }
+
     if let Some(core) = transport.peer_core(NodeId(message.from)) {
-        *core.contact.posted_at.lock() = Some(Instant::now());
+        core.activity.note_post();
     }
     stats.received_messages.add(1);
     stats.follower.responded(&message);
     if message.message_type == MessageType::App {
         transport.shared().appends_in.note(1, length);
     }
+
     match transport.shared().api.raft_message(message) {
         Ok(()) => reply::empty(StatusCode::NO_CONTENT),
         Err(error) => {
@@ -130,6 +145,7 @@ pub(crate) fn stream(transport: &Transport, request: &Request<Incoming>) -> Repl
     if request.method() != Method::GET {
         return reply::wrong_method(Some("GET"));
     }
+
     let mut reply = match incompatible(transport, request.headers()) {
         Some(refusal) => refusal,
         None => grant(transport, request).unwrap_or_else(|refusal| *refusal),
@@ -138,8 +154,12 @@ pub(crate) fn stream(transport: &Transport, request: &Request<Incoming>) -> Repl
     with_cluster_id(transport, reply)
 }
 
+/// Checks a stream request of a compatible sender. The error is the response that refuses it.
 fn grant(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, Box<Reply>> {
     let refuse = |status, text| Err(Box::new(reply::error(status, text)));
+    let shared = transport.shared();
+
+    // The path is `/raft/stream/KIND/FROM`.
     let path = request.uri().path();
     let (dir, from) = path.rsplit_once('/').unwrap_or_default();
     let kind = match dir.strip_prefix("/raft/stream/") {
@@ -150,29 +170,38 @@ fn grant(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, Bo
     let Some(from) = headers::parse_id(from) else {
         return refuse(StatusCode::NOT_FOUND, "invalid from");
     };
-    let shared = transport.shared();
-    // A member stops when it hears of its removal, so a removal in another history is not reported.
+
+    // A member stops when it hears of its removal. So the sender is not told of a removal if its
+    // history differs from this member's history, because that removal does not concern it.
     let claim = headers::text(request.headers(), &headers::ETCH_HISTORY).parse().unwrap_or(0);
     if shared.api.is_removed(from) && !shared.api.claim(from).contradicts(Claim::decode(claim)) {
         return refuse(StatusCode::GONE, "removed member");
     }
+
+    // This member may not have applied the sender's addition yet. The sender then gets no stream,
+    // but as a remote it can receive messages through the pipeline.
     let Some(core) = transport.peer_core(from) else {
         remember(transport, request.headers(), from);
-        if shared.warnings.admit(format!("{from}: unknown member")) {
+        let should_warn = shared.warnings.admit(format!("{from}: unknown member"));
+        if should_warn {
             tracing::warn!(from = %from, "refused a stream from an unknown member");
         }
         return refuse(StatusCode::NOT_FOUND, "error sender not found");
     };
+
+    // The sender expects another member at this URL.
     let to = headers::text(request.headers(), &headers::RAFT_TO);
     if to != shared.options.local_id.to_string() {
-        if shared.warnings.admit(format!("{from}: ID mismatch")) {
+        let should_warn = shared.warnings.admit(format!("{from}: ID mismatch"));
+        if should_warn {
             tracing::warn!(from = %from, to, "ignored streaming request; ID mismatch");
         }
         return refuse(StatusCode::PRECONDITION_FAILED, "to field mismatch");
     }
+
     let mut reply = reply::empty(StatusCode::OK);
     let accepted = headers::text(request.headers(), &headers::ETCH_ACCEPTS);
-    let accepts_read_index = accepted.split(',').any(|it| it.trim() == headers::READ_INDEX);
+    let accepts_read_index = accepted.split(',').any(|name| name.trim() == headers::READ_INDEX);
     let version = request.version();
     reply.extensions_mut().insert(Granted { core, kind, version, accepts_read_index });
     Ok(reply)

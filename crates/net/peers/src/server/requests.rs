@@ -32,7 +32,7 @@ pub(crate) async fn respond(transport: Transport, request: Request<Incoming>) ->
     let path = request.uri().path();
     match path {
         "/raft" => raft::pipeline(&transport, request).await,
-        "/raft/probing" => probing(request.method()),
+        "/raft/probing" => probing(),
         "/raft/snapshot" => snapshot::receive(transport, request).await,
         "/members" => members(&transport, request.method()),
         "/version" => version(&transport, request.method()),
@@ -50,7 +50,8 @@ pub(crate) async fn respond(transport: Transport, request: Request<Incoming>) ->
     }
 }
 
-fn probing(_method: &Method) -> Reply {
+/// Responds to a probe, whatever its method.
+fn probing() -> Reply {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let body = format!("{{\"OK\":true,\"Now\":\"{}\"}}\n", rfc3339(now));
     reply::bytes(StatusCode::OK, "text/plain; charset=utf-8", Bytes::from(body))
@@ -79,7 +80,8 @@ pub(crate) fn with_cluster_id(transport: &Transport, mut reply: Reply) -> Reply 
     reply
 }
 
-/// Passes a request to the member.
+/// Passes a request to the member. A request with another method than `method` is refused, with
+/// `allow` in the `Allow` header.
 async fn extra(
     transport: &Transport,
     request: Request<Incoming>,
@@ -90,13 +92,16 @@ async fn extra(
         return reply::wrong_method(allow);
     }
     let (parts, body) = request.into_parts();
+
+    // Of these paths, only `/members/hashkv` checks the cluster, and only if the sender names one.
     let cluster_id = transport.shared().options.cluster_id.to_string();
     let claimed = headers::text(&parts.headers, &headers::CLUSTER_ID);
-    let checked = parts.uri.path() == "/members/hashkv";
-    if checked && !claimed.is_empty() && claimed != cluster_id {
+    let is_other_cluster = !claimed.is_empty() && claimed != cluster_id;
+    if parts.uri.path() == "/members/hashkv" && is_other_cluster {
         let reply = reply::error(StatusCode::PRECONDITION_FAILED, headers::CLUSTER_ID_MISMATCH);
         return with_cluster_id(transport, reply);
     }
+
     let body = match read_body(body, limits::EXTRA_BODY_BYTES_MAX).await {
         Ok(body) => body,
         Err(BodyError::TooLarge) => {
@@ -106,17 +111,16 @@ async fn extra(
             return reply::error(StatusCode::BAD_REQUEST, "error reading body");
         }
     };
-    match transport.shared().api.extra(PeerRequest { parts, body }).await {
-        None => reply::not_found(),
-        Some(response) => {
-            let mut reply = Response::new(full(response.body));
-            *reply.status_mut() = response.status;
-            *reply.headers_mut() = response.headers;
-            let value = headers::value(&cluster_id);
-            reply.headers_mut().entry(headers::CLUSTER_ID).or_insert(value);
-            reply
-        }
-    }
+
+    let Some(response) = transport.shared().api.extra(PeerRequest { parts, body }).await else {
+        return reply::not_found();
+    };
+
+    let mut reply = Response::new(full(response.body));
+    *reply.status_mut() = response.status;
+    *reply.headers_mut() = response.headers;
+    reply.headers_mut().entry(headers::CLUSTER_ID).or_insert(headers::value(&cluster_id));
+    reply
 }
 
 fn rfc3339(since_epoch: Duration) -> String {

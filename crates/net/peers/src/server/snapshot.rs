@@ -32,10 +32,12 @@ pub(crate) async fn receive(transport: Transport, request: Request<Incoming>) ->
     if request.method() != Method::POST {
         return reply::wrong_method(Some("POST"));
     }
+
     let reply = match incompatible(&transport, request.headers()) {
         Some(refusal) => refusal,
         None => {
             remember_sender(&transport, request.headers());
+
             // The snapshot is stored in a separate task, which finishes and cleans up even if the
             // connection breaks.
             let store = store(transport.clone(), request.into_body());
@@ -46,6 +48,7 @@ pub(crate) async fn receive(transport: Transport, request: Request<Incoming>) ->
     with_cluster_id(&transport, reply)
 }
 
+/// Why the message at the beginning of the body was not read.
 #[derive(Debug, thiserror::Error)]
 enum ReadError {
     /// The body is empty; the error message is that of Go.
@@ -61,9 +64,11 @@ enum ReadError {
     NotStored(#[from] io::Error),
 }
 
+/// Reads the message, saves the database after it, and then passes the message to the member.
 async fn store(transport: Transport, mut body: Incoming) -> Reply {
     let shared = transport.shared();
     let sink = shared.api.receive_snapshot();
+
     let (message, rest) = match read_message(&mut body, sink.spool()).await {
         Ok(read) => read,
         Err(ReadError::NotStored(error)) => {
@@ -78,8 +83,9 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
     if message.message_type != MessageType::Snap {
         return closing(reply::error(StatusCode::BAD_REQUEST, "wrong raft message type"));
     }
-    let stats = shared.stats.find(NodeId(message.from));
+
     let from = NodeId(message.from);
+    let stats = shared.stats.find(from);
     let transfer = stats.snapshots_in.begin();
     let permit = shared.snapshots_in.try_acquire();
     let saved = match permit {
@@ -103,6 +109,9 @@ async fn store(transport: Transport, mut body: Incoming) -> Reply {
             return closing(error_processing(&text));
         }
     }
+
+    // The member may install the snapshot at once, so it gets the message only now that the
+    // database is durable.
     match shared.api.raft_message(message) {
         Ok(()) => {
             stats.snapshots_received.add(1);
@@ -124,6 +133,8 @@ async fn read_message(
     mut spool: Spool,
 ) -> Result<(Message, BytesMut), ReadError> {
     let mut pending = BytesMut::new();
+
+    // The length prefix may be spread over several chunks.
     let announced = loop {
         if let Some(length) = take_u64(&mut pending) {
             break length;
@@ -134,10 +145,13 @@ async fn read_message(
             Ok(None) | Err(_) => return Err(ReadError::CutShort),
         }
     };
-    let left = usize::try_from(announced).ok();
-    let left = left.filter(|left| *left <= limits::SNAPSHOT_MESSAGE_BYTES_MAX);
-    let mut left = left.ok_or(ReadError::TooLong)?;
+    let mut left = usize::try_from(announced).unwrap_or(usize::MAX);
+    if left > limits::SNAPSHOT_MESSAGE_BYTES_MAX {
+        return Err(ReadError::TooLong);
+    }
 
+    // The message contains the whole v2 tree, so the spool may move it to a file. That is why each
+    // chunk is written on a blocking thread.
     while left > 0 {
         let chunk_bytes = left.min(limits::SNAPSHOT_CHUNK_BYTES);
         while pending.len() < chunk_bytes {
@@ -154,14 +168,15 @@ async fn read_message(
         .await?;
     }
 
-    match Message::decode(blocking(move || spool.finish()).await?) {
+    let encoded = blocking(move || spool.finish()).await?;
+    match Message::decode(encoded) {
         Ok(message) => Ok((message, pending)),
         Err(DecodeError::Truncated { .. }) => Err(ReadError::CutShort),
         Err(error) => Err(StreamError::from(error).into()),
     }
 }
 
-/// Writes the rest of the body to the sink; returns its length.
+/// Writes the database to the sink: first `pending`, then the rest of the body. Returns its length.
 async fn save(
     sink: Arc<dyn SnapshotSink>,
     message: &Message,
@@ -170,6 +185,7 @@ async fn save(
 ) -> io::Result<usize> {
     let message = Message { entries: Vec::new(), ..message.clone() };
     let mut writer = blocking(move || sink.begin(&message)).await?;
+
     let mut length = 0;
     loop {
         let ended = match next_data(body).await {
@@ -179,6 +195,7 @@ async fn save(
             }
             Ok(None) => true,
             Err(_broken) => {
+                // Deleting the file blocks, so the writer is not simply dropped here.
                 let _aborted = blocking(move || {
                     writer.abort();
                     Ok(())
@@ -187,10 +204,13 @@ async fn save(
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         };
+
+        // Each write needs a blocking thread, so small parts of the body are collected first.
         if ended || pending.len() >= limits::SNAPSHOT_CHUNK_BYTES {
             length += pending.len();
             writer = write(writer, pending.split().freeze()).await?;
         }
+
         if ended {
             blocking(move || writer.finish()).await?;
             return Ok(length);
@@ -198,6 +218,7 @@ async fn save(
     }
 }
 
+/// Writes a chunk on a blocking thread, and returns the writer. A failed write aborts the transfer.
 async fn write(
     mut writer: Box<dyn SnapshotWriter>,
     chunk: Bytes,
