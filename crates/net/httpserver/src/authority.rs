@@ -17,14 +17,24 @@ pub fn host_name(authority: &str) -> Option<&str> {
     let is_name = |name: &str, others: &[u8]| {
         name.bytes().all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte))
     };
+
     let (host, port) = if let Some(rest) = authority.strip_prefix('[') {
+        // An IPv6 address may have a zone, as in `[fe80::1%eth0]`.
         let (host, port) = rest.split_once(']')?;
         let (address, zone) = host.split_once('%').unwrap_or((host, ""));
-        (address.parse::<Ipv6Addr>().is_ok() && is_name(zone, b"-._")).then_some((host, port))?
+        if address.parse::<Ipv6Addr>().is_err() || !is_name(zone, b"-._") {
+            return None;
+        }
+        (host, port)
     } else {
         let (host, port) = authority.split_at(authority.find(':').unwrap_or(authority.len()));
-        (!host.is_empty() && is_name(host, b"-._~")).then_some((host, port))?
+        if host.is_empty() || !is_name(host, b"-._~") {
+            return None;
+        }
+        (host, port)
     };
+
+    // `port` still begins with its colon, unless it is absent.
     let digits = if port.is_empty() { port } else { port.strip_prefix(':')? };
     digits.bytes().all(|byte| byte.is_ascii_digit()).then_some(host)
 }

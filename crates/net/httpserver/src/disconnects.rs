@@ -1,7 +1,8 @@
 //! Logs why the server closes a connection that its client still wants.
 //!
 //! Owns:       the time of the last warning for each reason.
-//! Never:      logs a reason more than once in [`WARNING_INTERVAL`].
+//! Never:      warns of a reason more than once in [`WARNING_INTERVAL`]; repeats are logged at the
+//!             debug level.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

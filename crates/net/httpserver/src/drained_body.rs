@@ -30,7 +30,7 @@ pub struct DrainedBody<B: Body + Send + Unpin + 'static> {
 impl<B: Body + Send + Unpin + 'static> DrainedBody<B> {
     /// Wraps the body of a request that has these headers.
     pub fn new(body: B, headers: &HeaderMap) -> Self {
-        let body = Some(body).filter(|body| !body.is_end_stream());
+        let body = if body.is_end_stream() { None } else { Some(body) };
         let is_held_back = body.is_some() && headers.contains_key(header::EXPECT);
         Self { body, is_held_back }
     }
@@ -65,16 +65,20 @@ impl<B: Body + Send + Unpin + 'static> Body for DrainedBody<B> {
 
 impl<B: Body + Send + Unpin + 'static> Drop for DrainedBody<B> {
     fn drop(&mut self) {
-        let left = self.body.take().filter(|body| !body.is_end_stream() && !self.is_held_back);
-        if let Some(body) = left
-            && let Ok(runtime) = tokio::runtime::Handle::try_current()
-        {
-            drop(runtime.spawn(tokio::time::timeout(DRAIN_TIME, read_out(body))));
+        // A client that waits for `100 Continue` is not sending, and a read would invite it to.
+        let Some(body) = self.body.take() else { return };
+        if body.is_end_stream() || self.is_held_back {
+            return;
+        }
+
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            drop(runtime.spawn(tokio::time::timeout(DRAIN_TIME, drain(body))));
         }
     }
 }
 
-async fn read_out<B: Body + Unpin>(mut body: B) {
+/// Reads and discards a body, up to [`DRAINED_MAX_BYTES`].
+async fn drain<B: Body + Unpin>(mut body: B) {
     let mut left = DRAINED_MAX_BYTES;
     while let Some(Ok(frame)) = body.frame().await {
         let size = frame.data_ref().map_or(0, Buf::remaining);

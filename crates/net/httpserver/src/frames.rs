@@ -17,9 +17,9 @@ pub(crate) const GOAWAY: u8 = 7;
 pub(crate) struct Frames {
     head: [u8; HEAD_BYTES],
     /// Number of bytes received of the current frame header.
-    have: usize,
+    head_filled: usize,
     /// Number of bytes still to come of the current frame's payload.
-    rest: usize,
+    payload_left: usize,
 }
 
 /// The header of a frame.
@@ -28,15 +28,16 @@ pub(crate) struct Head<'a> {
     pub(crate) flags: u8,
     pub(crate) stream: u32,
     /// The rest of the chunk in which the header ends.
-    behind: &'a [u8],
+    following: &'a [u8],
 }
 
 impl Head<'_> {
     /// The error code of a frame that ends a stream or the connection, if it is in the same chunk.
     pub(crate) fn error_code(&self) -> Option<u32> {
         let code = match self.kind {
-            RST_STREAM => self.behind,
-            GOAWAY => self.behind.get(4..)?,
+            RST_STREAM => self.following,
+            // The ID of the last stream comes first.
+            GOAWAY => self.following.get(4..)?,
             _ => return None,
         };
         code.first_chunk().copied().map(u32::from_be_bytes)
@@ -47,28 +48,34 @@ impl Frames {
     /// Calls `seen` for each frame header that ends in `bytes`.
     pub(crate) fn push(&mut self, mut bytes: &[u8], mut seen: impl FnMut(Head<'_>)) {
         while !bytes.is_empty() {
-            if self.rest > 0 {
-                let step = self.rest.min(bytes.len());
-                self.rest -= step;
-                bytes = &bytes[step..];
+            // Skip the payload of the current frame.
+            if self.payload_left > 0 {
+                let count = self.payload_left.min(bytes.len());
+                self.payload_left -= count;
+                bytes = &bytes[count..];
                 continue;
             }
-            let step = (HEAD_BYTES - self.have).min(bytes.len());
-            self.head[self.have..self.have + step].copy_from_slice(&bytes[..step]);
-            self.have += step;
-            bytes = &bytes[step..];
-            if self.have == HEAD_BYTES {
-                let [a, b, c, kind, flags, stream @ ..] = self.head;
-                self.rest = u32::from_be_bytes([0, a, b, c]) as usize;
-                self.have = 0;
+
+            // Collect the next header, which may be spread over several chunks.
+            let count = (HEAD_BYTES - self.head_filled).min(bytes.len());
+            self.head[self.head_filled..self.head_filled + count].copy_from_slice(&bytes[..count]);
+            self.head_filled += count;
+            bytes = &bytes[count..];
+
+            if self.head_filled == HEAD_BYTES {
+                let [high, middle, low, kind, flags, stream @ ..] = self.head;
+                self.payload_left = u32::from_be_bytes([0, high, middle, low]) as usize;
+                self.head_filled = 0;
+
+                // The highest bit of the stream ID is reserved.
                 let stream = u32::from_be_bytes(stream) & 0x7fff_ffff;
-                seen(Head { kind, flags, stream, behind: bytes });
+                seen(Head { kind, flags, stream, following: bytes });
             }
         }
     }
 
     /// Whether the last frame is complete.
     pub(crate) fn is_between(&self) -> bool {
-        self.have == 0 && self.rest == 0
+        self.head_filled == 0 && self.payload_left == 0
     }
 }

@@ -1,11 +1,11 @@
 //! The reading side of an HTTP/1 connection.
 
+mod buffer;
 mod chunks;
 mod requests;
 
 use std::future::Future;
 use std::io;
-use std::mem::MaybeUninit;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -13,28 +13,19 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
-use self::requests::{Requests, Step};
+use self::buffer::ReceiveBuffer;
+use self::requests::{Requests, Step, UnknownStartError};
 use crate::request_hook::RequestHook;
 use crate::slots::ConnectionSlot;
 
 /// Maximum number of bytes per read. hyper doubles its buffer of 8 KiB whenever a read fills it, and
 /// keeps that memory for as long as the connection lasts.
 const READ_BYTES: usize = 8000;
-/// If the receive buffer has grown beyond this size, its memory is freed when it is empty.
-const KEPT_BYTES: usize = 8192;
 
 /// Reads from a client and passes the checked bytes to hyper.
 #[derive(Debug)]
 pub(crate) struct Http1Input {
-    /// Bytes received from the client. Those from index `at` on have not been passed to hyper yet.
-    held: Vec<u8>,
-    at: usize,
-    /// Number of bytes in `held`, counted from index `at`, that hyper may get unchanged.
-    cleared: usize,
-    /// A corrected request line. Its bytes from index `rewritten_at` on go to hyper before those in
-    /// `held`.
-    rewritten: Vec<u8>,
-    rewritten_at: usize,
+    buffer: ReceiveBuffer,
     requests: Requests,
     request_hook: RequestHook,
     slot: ConnectionSlot,
@@ -53,11 +44,7 @@ impl Http1Input {
         head_time: Duration,
     ) -> Self {
         Self {
-            held: first,
-            at: 0,
-            cleared: 0,
-            rewritten: Vec::new(),
-            rewritten_at: 0,
+            buffer: ReceiveBuffer::new(first),
             requests: Requests::default(),
             request_hook,
             slot,
@@ -85,31 +72,34 @@ impl Http1Input {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         loop {
-            if self.pass_on(buf) || buf.remaining() == 0 {
+            let has_passed_bytes = self.buffer.pass_on(buf);
+            if has_passed_bytes || buf.remaining() == 0 {
                 return Poll::Ready(Ok(()));
             }
-            let request_hook = &self.request_hook;
-            let step = self.requests.next(&self.held[self.at..], || request_hook.body_size());
-            match step.map_err(|lost| io::Error::new(io::ErrorKind::InvalidData, lost))? {
+
+            let step = self.next_step();
+            match step.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
                 Step::Pass(count) => {
-                    self.cleared = count;
+                    self.buffer.approve(count);
+                    // The head is complete, and the next head gets a deadline of its own.
                     if matches!(self.requests, Requests::Head) {
                         self.head_due = None;
                     }
                 }
-                Step::Skip(count) => self.at += count,
-                Step::Replace(count, line) => {
-                    self.at += count;
-                    (self.rewritten, self.rewritten_at) = (line, 0);
-                }
+                Step::Skip(count) => self.buffer.discard(count),
+                Step::Replace(count, line) => self.buffer.replace(count, line),
+                // hyper takes a read without bytes for the end of the stream.
                 Step::End => return Poll::Ready(Ok(())),
                 Step::More => {
+                    // A body of known length needs no checks, so it bypasses the buffer.
                     if let Some(left) = self.requests.body_left() {
                         let read = ready!(read_at_most(left, stream, context, buf))?;
                         self.requests.took(read);
                         return Poll::Ready(Ok(()));
                     }
-                    if ready!(self.poll_more(stream, context))? == 0 {
+
+                    let read = ready!(self.poll_more(stream, context))?;
+                    if read == 0 {
                         return Poll::Ready(Ok(()));
                     }
                 }
@@ -125,8 +115,8 @@ impl Http1Input {
         context: &mut Context<'_>,
         ahead_max: usize,
     ) -> Poll<()> {
-        while self.held.len() - self.at < ahead_max {
-            match ready!(self.poll_buffered(stream, context)) {
+        while self.buffer.unread().len() < ahead_max {
+            match ready!(self.buffer.poll_fill(stream, context)) {
                 Ok(1..) => {}
                 Ok(0) | Err(_) => break,
             }
@@ -143,37 +133,23 @@ impl Http1Input {
     ) -> Poll<()> {
         // hyper may have reported the length of the last request body after it last read from the
         // connection, so take that length into account first.
-        let request_hook = &self.request_hook;
-        let step = self.requests.next(&self.held[self.at..], || request_hook.body_size());
-        if step == Ok(Step::More) && self.requests.is_between(&self.held[self.at..]) {
+        let step = self.next_step();
+        if step == Ok(Step::More) && self.requests.is_between(self.buffer.unread()) {
             return Poll::Ready(());
         }
+
         loop {
-            self.at = self.held.len();
-            match ready!(self.poll_buffered(stream, context)) {
+            self.buffer.discard_all();
+            match ready!(self.buffer.poll_fill(stream, context)) {
                 Ok(1..) => {}
                 Ok(0) | Err(_) => return Poll::Ready(()),
             }
         }
     }
 
-    /// Copies checked bytes to hyper's buffer `buf`; returns whether there were any.
-    fn pass_on(&mut self, buf: &mut ReadBuf<'_>) -> bool {
-        let before = buf.remaining();
-        let rewritten = &self.rewritten[self.rewritten_at..];
-        if !rewritten.is_empty() {
-            let count = rewritten.len().min(buf.remaining());
-            buf.put_slice(&rewritten[..count]);
-            self.rewritten_at += count;
-            if self.rewritten_at == self.rewritten.len() {
-                (self.rewritten, self.rewritten_at) = (Vec::new(), 0);
-            }
-        }
-        let count = self.cleared.min(buf.remaining());
-        buf.put_slice(&self.held[self.at..self.at + count]);
-        self.at += count;
-        self.cleared -= count;
-        buf.remaining() < before
+    /// Parses the next unread bytes, and returns what to do with them.
+    fn next_step(&mut self) -> Result<Step, UnknownStartError> {
+        self.requests.next(self.buffer.unread(), || self.request_hook.take_body_size())
     }
 
     /// Reads more of a request head or a chunked body. Returns 0 at the end of the stream, or when
@@ -183,44 +159,31 @@ impl Http1Input {
         stream: &mut S,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(read) = self.poll_buffered(stream, context) {
+        if let Poll::Ready(read) = self.buffer.poll_fill(stream, context) {
             self.slot.set_busy();
             return Poll::Ready(read);
         }
-        let held = &self.held[self.at..];
-        if self.requests.is_between(held) {
+
+        // Nothing has arrived. Between requests, the client may stay idle until too many others are.
+        let unread = self.buffer.unread();
+        if self.requests.is_between(unread) {
             self.head_due = None;
             ready!(self.slot.poll_idle(context));
             return Poll::Ready(Ok(0));
         }
-        if self.requests.is_within_head(held) {
+
+        // A head has one deadline, which later bytes do not extend. Its timer is created only here,
+        // because most heads arrive in one read.
+        if self.requests.is_within_head(unread) {
             let due = Instant::now() + self.head_time;
             let due = self.head_due.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(due)));
             ready!(due.as_mut().poll(context));
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
+
+        // A body has no time limit here. That is left to its handler.
         self.head_due = None;
         Poll::Pending
-    }
-
-    fn poll_buffered<S: AsyncRead + Unpin>(
-        &mut self,
-        stream: &mut S,
-        context: &mut Context<'_>,
-    ) -> Poll<io::Result<usize>> {
-        if self.at < self.held.len() {
-            self.held.drain(..self.at);
-        } else if self.held.capacity() > KEPT_BYTES {
-            self.held = Vec::new();
-        } else {
-            self.held.clear();
-        }
-        self.at = 0;
-        let mut bytes = [MaybeUninit::uninit(); READ_BYTES];
-        let mut read = ReadBuf::uninit(&mut bytes);
-        ready!(Pin::new(stream).poll_read(context, &mut read))?;
-        self.held.extend_from_slice(read.filled());
-        Poll::Ready(Ok(read.filled().len()))
     }
 }
 
@@ -235,6 +198,7 @@ fn read_at_most<S: AsyncRead + Unpin>(
     let room = usize::try_from(bytes).unwrap_or(usize::MAX).min(buf.remaining()).min(READ_BYTES);
     let mut inner = ReadBuf::new(buf.initialize_unfilled_to(room));
     ready!(Pin::new(stream).poll_read(context, &mut inner))?;
+
     let read = inner.filled().len();
     buf.advance(read);
     Poll::Ready(Ok(read))

@@ -11,7 +11,7 @@ use crate::http2::Http2Input;
 use crate::request_hook::RequestHook;
 use crate::slots::ConnectionSlot;
 
-/// Reads from a client and passes the checked bytes to hyper.
+/// Reads from a client and passes the checked bytes to hyper or, for HTTP/2, to h2.
 #[derive(Debug)]
 pub struct Input {
     request_hook: RequestHook,
@@ -38,7 +38,7 @@ impl Input {
     }
 
     /// Continues reading an HTTP/2 connection; `first` has the bytes that have already been read
-    /// from it. The connection keeps `slot` until it ends.
+    /// from it. The connection keeps `slot` until it ends, and never counts as idle.
     #[must_use]
     pub fn http2(first: Vec<u8>, slot: ConnectionSlot) -> Self {
         let request_hook = RequestHook::default();
@@ -60,13 +60,13 @@ impl Input {
         }
     }
 
-    /// Gives hyper the next bytes of the connection. hyper also sees the end of the stream when an
-    /// HTTP/1 client sends something that cannot be a request, or when the server closes an HTTP/1
-    /// connection because too many are idle.
+    /// Reads the next checked bytes of the connection. It also reports the end of the stream when
+    /// an HTTP/1 client sends something that cannot be a request, or when the server closes an
+    /// HTTP/1 connection because too many are idle.
     ///
     /// # Errors
-    /// Fails if reading from the stream fails, if a request head arrives too slowly, or if it is
-    /// unknown where the previous request ends.
+    /// Fails if reading from the stream fails, if a request head arrives too slowly, if it is
+    /// unknown where the previous request ends, or if rewritten HTTP/2 headers exceed a frame.
     pub fn poll_read<S: AsyncRead + Unpin>(
         &mut self,
         stream: &mut S,

@@ -9,10 +9,11 @@ pub fn is_from_other_origin(parts: &Parts) -> bool {
     if let Some(site) = parts.headers.get("sec-fetch-site") {
         return site != "same-origin" && site != "none";
     }
-    parts.headers.get(header::ORIGIN).is_some_and(|origin| {
-        let origin = gourl::Url::split(origin.to_str().unwrap_or_default());
-        origin.scheme().is_none() || !origin.rest.eq_ignore_ascii_case(authority_of(parts))
-    })
+
+    // An origin without a scheme is `null`, which a sandboxed frame or a local file sends.
+    let Some(origin) = parts.headers.get(header::ORIGIN) else { return false };
+    let origin = gourl::Url::split(origin.to_str().unwrap_or_default());
+    origin.scheme().is_none() || !origin.rest.eq_ignore_ascii_case(authority_of(parts))
 }
 
 /// Returns the host and port that a request names.

@@ -36,6 +36,7 @@ pub(crate) fn note_http1_error(error: &hyper::Error, client: Option<SocketAddr>)
 #[cold]
 pub(crate) fn note_http2_error(code: u32, client: Option<SocketAddr>) {
     let remedy = match Reason::from(code) {
+        // These codes end a call or a connection for other reasons than a bad request.
         Reason::NO_ERROR | Reason::CANCEL | Reason::STREAM_CLOSED | Reason::INTERNAL_ERROR => {
             return;
         }
@@ -47,12 +48,14 @@ pub(crate) fn note_http2_error(code: u32, client: Option<SocketAddr>) {
 
 fn report(error: &dyn Display, remedy: &str, client: Option<SocketAddr>) {
     let total = REFUSED.fetch_add(1, Ordering::Relaxed) + 1;
+
     let mut warned_at = WARNED_AT.lock();
     if warned_at.is_some_and(|time| time.elapsed() < WARNING_INTERVAL) {
         return;
     }
     *warned_at = Some(Instant::now());
     drop(warned_at);
+
     let remote_addr = client.map_or_else(|| "@".to_owned(), |client| client.to_string());
     tracing::warn!(remote_addr, %error, total, "refused an HTTP request; {remedy}");
 }

@@ -107,6 +107,7 @@ pub fn closing(mut reply: Reply) -> Reply {
 /// A redirect to the clean form of a path. Only the reply to a GET request has a body.
 pub fn moved(method: &Method, location: &str) -> Reply {
     let mut reply = empty(StatusCode::MOVED_PERMANENTLY);
+
     if *method == Method::GET {
         let target = escape_html(location);
         *reply.body_mut() = format!("<a href=\"{target}\">Moved Permanently</a>.\n\n").into();
@@ -114,6 +115,7 @@ pub fn moved(method: &Method, location: &str) -> Reply {
     if *method == Method::GET || *method == Method::HEAD {
         set(reply.headers_mut(), header::CONTENT_TYPE, "text/html; charset=utf-8");
     }
+
     // This always succeeds: the escaped path and the query of a parsed request are valid header
     // values.
     if let Ok(value) = HeaderValue::from_str(location) {

@@ -1,4 +1,5 @@
-//! Exchanges data about each request between hyper and the code that reads from the connection.
+//! Exchanges data about each request between the code that reads from the connection and the code
+//! that gets the parsed request from hyper or h2.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use crate::target;
 
 /// Stored in place of a body size while hyper has not reported one.
 const UNKNOWN: u64 = u64::MAX;
+/// Stored in place of the size of a chunked body.
 const CHUNKED: u64 = u64::MAX - 1;
 /// Memory for the original targets of HTTP/2 requests that are not handled yet. It has room for all
 /// targets that can be read ahead, and for those in HPACK's table, to which later requests may
@@ -21,7 +23,7 @@ const CHUNKED: u64 = u64::MAX - 1;
 const TARGETS_MAX_BYTES: usize = 256 * 1024;
 /// Memory that each remembered target is assumed to take in addition to its bytes.
 const TARGET_EXTRA_BYTES: usize = 32;
-/// The first bytes of every placeholder. A placeholder is a path that hyper gets in place of a
+/// The first bytes of every placeholder. A placeholder is a path that h2 gets in place of a
 /// request target that it would misread. If a client sends a target that begins like this, that
 /// target gets a placeholder too.
 pub(crate) const PLACEHOLDER: &[u8] = "/\u{80}".as_bytes();
@@ -61,6 +63,7 @@ impl Default for Observed {
 struct Targets {
     known: VecDeque<Vec<u8>>,
     bytes: usize,
+    /// The number of the oldest target in `known`.
     first: usize,
 }
 
@@ -75,13 +78,14 @@ impl RequestHook {
             }
             return;
         }
+
         // A request body without an exact length is chunked; there is no third kind.
         let size = request.body().size_hint().exact().unwrap_or(CHUNKED).min(CHUNKED);
         self.0.body_size.store(size, Ordering::Relaxed);
     }
 
     /// Returns the body size that hyper has reported for the last request, and forgets it.
-    pub(crate) fn body_size(&self) -> Option<BodySize> {
+    pub(crate) fn take_body_size(&self) -> Option<BodySize> {
         match self.0.body_size.swap(UNKNOWN, Ordering::Relaxed) {
             UNKNOWN => None,
             CHUNKED => Some(BodySize::Chunked),
@@ -89,32 +93,45 @@ impl RequestHook {
         }
     }
 
-    /// Returns a placeholder for a request target that hyper would refuse or truncate. The
+    /// Returns a placeholder for a request target that h2 would refuse or truncate. The
     /// placeholder has the length of the target.
     pub(crate) fn placeholder(&self, target: &[u8]) -> Vec<u8> {
         if target.len() < PLACEHOLDER.len() + DIGITS {
             // The target is too short for a placeholder. No path that this server serves is so
-            // short and contains a byte that hyper refuses, so the original target is not needed.
+            // short and contains a byte that h2 refuses, so the original target is not needed.
             let mark = |byte: &u8| if target::is_plain(*byte) { *byte } else { b'!' };
             return target.iter().map(mark).collect();
         }
+
         let number = self.targets().add(target);
-        let mut name = [PLACEHOLDER, format!("{number:0DIGITS$}").as_bytes()].concat();
-        name.resize(target.len(), b'x');
-        name
+        let mut placeholder = [PLACEHOLDER, format!("{number:0DIGITS$}").as_bytes()].concat();
+        placeholder.resize(target.len(), b'x');
+        placeholder
     }
 
+    /// Returns `uri` with the original target in place of its placeholder, or else with
+    /// [`MALFORMED`].
     fn restored(&self, uri: &Uri) -> Uri {
-        let digits = uri.path().get(PLACEHOLDER.len()..PLACEHOLDER.len() + DIGITS);
-        let number = digits.and_then(|digits| digits.parse().ok());
-        let target = number.and_then(|number| self.targets().find(number));
-        let target =
-            target.filter(|target| !target.iter().any(|byte| *byte <= b' ' || *byte == 0x7f));
-        let target = target.map(|target| target::escape(&target).unwrap_or(target));
-        let target = target.and_then(|target| PathAndQuery::try_from(target).ok());
+        let target = self.original_target(uri.path());
+
         let mut parts = uri.clone().into_parts();
         parts.path_and_query = Some(target.unwrap_or(PathAndQuery::from_static(MALFORMED)));
         Uri::from_parts(parts).unwrap_or(Uri::from_static(MALFORMED))
+    }
+
+    /// Returns the escaped target for which a placeholder stands. Returns `None` if that target was
+    /// evicted or is invalid.
+    fn original_target(&self, placeholder: &str) -> Option<PathAndQuery> {
+        let digits = placeholder.get(PLACEHOLDER.len()..PLACEHOLDER.len() + DIGITS)?;
+        let number = digits.parse().ok()?;
+        let target = self.targets().find(number)?;
+
+        // Spaces and control characters are refused, as in a target without a placeholder.
+        if target.iter().any(|byte| *byte == b' ' || byte.is_ascii_control()) {
+            return None;
+        }
+        let escaped = target::escape(&target).unwrap_or(target);
+        PathAndQuery::try_from(escaped).ok()
     }
 
     fn targets(&self) -> MutexGuard<'_, Targets> {
@@ -123,18 +140,22 @@ impl RequestHook {
 }
 
 impl Targets {
+    /// Remembers a target, and returns its number.
     fn add(&mut self, target: &[u8]) -> usize {
         self.bytes += target.len() + TARGET_EXTRA_BYTES;
         self.known.push_back(target.to_vec());
-        while self.bytes > TARGETS_MAX_BYTES
-            && let Some(oldest) = self.known.pop_front()
-        {
+
+        while self.bytes > TARGETS_MAX_BYTES {
+            let Some(oldest) = self.known.pop_front() else { break };
             self.bytes -= oldest.len() + TARGET_EXTRA_BYTES;
             self.first = (self.first + 1) % NUMBERS;
         }
+
         (self.first + self.known.len() - 1) % NUMBERS
     }
 
+    /// Returns a copy of a target. The target stays known, because later requests may refer to its
+    /// placeholder in HPACK's table.
     fn find(&self, number: usize) -> Option<Vec<u8>> {
         self.known.get((NUMBERS + number - self.first) % NUMBERS).cloned()
     }

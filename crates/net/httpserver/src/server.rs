@@ -98,6 +98,7 @@ pub async fn serve_connection<S, H: Handler>(
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    // Unless the handler dictates the HTTP version, the first bytes show it.
     let first = match handler.version() {
         Some(_) => Ok(Vec::new()),
         None => tokio::select! {
@@ -106,14 +107,17 @@ pub async fn serve_connection<S, H: Handler>(
         },
     };
     let Ok(first) = first else { return };
+
     let activity = Arc::new(Activity { pending: 0.into(), written_bytes: handler.written_bytes() });
     let responding = Arc::clone(&activity);
     let remote = handler.client();
+
     if first == PREFACE || handler.version() == Some(Version::HTTP_2) {
         let input = Input::http2(first, slot);
         let request_hook = input.request_hook();
         let pings = Pings::new(limits.limits_pings.then_some(limits.ping_min_time));
         let socket = Socket::new(input, Some(pings), remote, stream, Arc::clone(&activity));
+
         let route = move |mut request: Request<http2::Received>| {
             request_hook.receive(&mut request);
             handler.call(request.map(RequestBody::from), PendingRequest::begin(&responding))
@@ -122,29 +126,24 @@ pub async fn serve_connection<S, H: Handler>(
         serve_until(connection, http2::Serving::stop, stop, &activity).await;
         return;
     }
+
+    // Anything else is served as HTTP/1. hyper consumes the socket, so keep a probe to reach the
+    // socket afterwards. Each request gets a probe too, to notice a disconnect or to upgrade.
     let input = Input::http1(first, slot, limits.start_timeout);
     let request_hook = input.request_hook();
     let socket = Socket::new(input, None, remote, stream, Arc::clone(&activity));
-    let client = socket.line();
-    let line = client.clone();
+    let client = socket.probe();
+    let probe = client.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request_hook.receive(&mut request);
         let mut request = request.map(RequestBody::from);
-        request.extensions_mut().insert(line.clone());
+        request.extensions_mut().insert(probe.clone());
         handler
             .respond(request, PendingRequest::begin(&responding))
-            .map_ok(|it| it.map(PacedBody::new))
+            .map_ok(|response| response.map(PacedBody::new))
     });
-    let mut builder = http1::Builder::new();
-    builder
-        .half_close(H::ALLOWS_HALF_CLOSE)
-        // The socket enforces the time limit for request heads.
-        .header_read_timeout(None)
-        // Otherwise hyper copies each response into a buffer that never shrinks.
-        .writev(true)
-        .title_case_headers(true);
-    let connection = builder.serve_connection(TokioIo::new(socket), service);
-    let connection = Box::pin(connection);
+
+    let connection = Box::pin(http1_builder::<H>().serve_connection(TokioIo::new(socket), service));
     let failure = serve_until(
         connection,
         |connection| connection.as_mut().graceful_shutdown(),
@@ -155,10 +154,25 @@ pub async fn serve_connection<S, H: Handler>(
     if let Some(error) = failure {
         note_http1_error(&error, remote);
     }
+
+    // If a handler has switched protocols, the connection continues without hyper.
     if let Some(upgraded) = client.upgraded() {
         serve_until(upgraded.never_error(), |_| {}, stop, &activity).await;
     }
+
     drop(tokio::time::timeout(CLOSE_TIME, client.close()).await);
+}
+
+fn http1_builder<H: Handler>() -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    builder
+        .half_close(H::ALLOWS_HALF_CLOSE)
+        // The socket enforces the time limit for request heads.
+        .header_read_timeout(None)
+        // Otherwise hyper copies each response into a buffer that never shrinks.
+        .writev(true)
+        .title_case_headers(true);
+    builder
 }
 
 /// Runs a connection until it closes. If `stop` becomes true, `finish` starts a graceful shutdown.
@@ -176,10 +190,13 @@ where
     let log_end = |ended: Result<(), E>| {
         ended.err().inspect(|error| tracing::debug!(%error, "client connection ended"))
     };
+
     tokio::select! {
         ended = &mut connection => log_end(ended),
         () = wait_for_stop(&mut stop) => {
             finish(&mut connection);
+
+            // A client that does not read its responses would delay the shutdown for ever.
             tokio::select! {
                 ended = &mut connection => log_end(ended),
                 () = activity.stalled() => {
@@ -207,14 +224,19 @@ impl Activity {
     /// Returns once every request has a response and the client has stopped reading the responses
     /// in progress.
     async fn stalled(&self) {
-        let state = || {
-            let is_idle = self.pending.load(Ordering::Relaxed) == 0;
-            (is_idle, self.written_bytes.load(Ordering::Relaxed))
-        };
+        let is_waiting_for_handler = || self.pending.load(Ordering::Relaxed) > 0;
+        let written_bytes = || self.written_bytes.load(Ordering::Relaxed);
+
         loop {
-            let before = state();
+            let was_waiting_for_handler = is_waiting_for_handler();
+            let written_before = written_bytes();
             tokio::time::sleep(STALL_AT_STOP).await;
-            if before.0 && before == state() {
+
+            // While a handler still works, the client is not to blame if nothing is written.
+            if was_waiting_for_handler || is_waiting_for_handler() {
+                continue;
+            }
+            if written_bytes() == written_before {
                 return;
             }
         }
@@ -242,7 +264,8 @@ async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await.is_ok();
 }
 
-/// Reads the first bytes of a connection, until they show whether the client uses HTTP/2.
+/// Reads the first bytes of a connection, until they show whether the client uses HTTP/2. Fails if
+/// the connection ends before that, or must close because too many are idle.
 async fn first_bytes<S>(
     stream: &mut S,
     slot: &ConnectionSlot,
@@ -251,21 +274,27 @@ async fn first_bytes<S>(
 where
     S: AsyncRead + Unpin,
 {
+    // Until its first byte, the connection counts as idle and has no time limit.
     let mut first = vec![0; PREFACE.len()];
-    let mut have = tokio::select! {
+    let mut filled = tokio::select! {
         read = stream.read(&mut first) => read?,
         () = slot.must_close() => 0,
     };
     slot.set_busy();
+    if filled == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+
+    // An HTTP/1 request can be shorter than the preface, so stop at the first difference.
     let rest = async {
-        while have > 0 && have < PREFACE.len() && PREFACE.starts_with(&first[..have]) {
-            match stream.read(&mut first[have..]).await? {
-                0 => have = 0,
-                read => have += read,
+        while filled < PREFACE.len() && PREFACE.starts_with(&first[..filled]) {
+            match stream.read(&mut first[filled..]).await? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                read => filled += read,
             }
         }
-        first.truncate(have);
-        if first.is_empty() { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(first) }
+        first.truncate(filled);
+        Ok(first)
     };
     tokio::time::timeout(start_timeout, rest).await?
 }

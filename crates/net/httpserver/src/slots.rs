@@ -17,12 +17,13 @@ const CLOSED_SHARE: usize = 16;
 /// All connections of a server, with a limit on how many of them may be idle.
 #[derive(Debug)]
 pub struct ConnectionSlots {
-    waiting_max: usize,
-    waiting: AtomicUsize,
+    idle_max: usize,
+    idle_count: AtomicUsize,
     taken: Mutex<BTreeMap<u64, Arc<SlotState>>>,
-    next: AtomicU64,
+    /// The key of the next slot in `taken`.
+    next_number: AtomicU64,
     /// Counts how often any connection has become idle. This count numbers the idle periods.
-    waits: AtomicU64,
+    idle_periods: AtomicU64,
 }
 
 /// The slot of one connection. It becomes free when all clones of this value are dropped.
@@ -46,52 +47,61 @@ struct SlotState {
     busy: AtomicUsize,
     /// The number of the connection's current idle period, or 0 while the connection is busy. A
     /// connection that became idle earlier has a lower number.
-    wait: AtomicU64,
+    idle_period: AtomicU64,
     is_closing: AtomicBool,
     waker: Mutex<Option<Waker>>,
 }
 
 impl ConnectionSlots {
-    /// Creates slots for any number of connections, of which at most `waiting_max` may be idle.
+    /// Creates slots for any number of connections, of which at most `idle_max` may be idle.
     #[must_use]
-    pub fn new(waiting_max: usize) -> Arc<Self> {
+    pub fn new(idle_max: usize) -> Arc<Self> {
         Arc::new(Self {
-            waiting_max: waiting_max.max(1),
-            waiting: AtomicUsize::new(0),
+            idle_max: idle_max.max(1),
+            idle_count: AtomicUsize::new(0),
             taken: Mutex::default(),
-            next: AtomicU64::new(0),
-            waits: AtomicU64::new(0),
+            next_number: AtomicU64::new(0),
+            idle_periods: AtomicU64::new(0),
         })
     }
 
     /// Takes a slot for a new connection.
     #[must_use]
     pub fn take(self: &Arc<Self>) -> ConnectionSlot {
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let state = Arc::<SlotState>::default();
         self.taken.lock().insert(number, Arc::clone(&state));
         ConnectionSlot(Arc::new(Taken { slots: Arc::clone(self), number, state }))
     }
 
+    /// Tells the connections that have been idle longest to close, until the number of idle ones is
+    /// a [`CLOSED_SHARE`] below the limit.
     fn close_longest_idle(&self) {
         let taken = self.taken.lock();
-        let mut waiting: Vec<(u64, &Arc<SlotState>)> = taken
+        let mut idle: Vec<(u64, &Arc<SlotState>)> = taken
             .values()
-            .map(|state| (state.wait.load(Ordering::Relaxed), state))
-            .filter(|(wait, _)| *wait > 0)
+            .map(|state| (state.idle_period.load(Ordering::Relaxed), state))
+            .filter(|(period, _)| *period > 0)
             .collect();
-        let kept = self.waiting_max - self.waiting_max / CLOSED_SHARE;
-        let surplus = waiting.len().saturating_sub(kept);
+
+        let kept = self.idle_max - self.idle_max / CLOSED_SHARE;
+        let surplus = idle.len().saturating_sub(kept);
         if surplus == 0 {
             return;
         }
-        waiting.select_nth_unstable_by_key(surplus - 1, |(wait, _)| *wait);
-        for (wait, state) in &waiting[..surplus] {
+
+        // Move the oldest idle periods to the front. Their order does not matter.
+        idle.select_nth_unstable_by_key(surplus - 1, |(period, _)| *period);
+        for (period, state) in &idle[..surplus] {
             // A connection that has become busy since the list was made stays open.
-            let closed =
-                state.wait.compare_exchange(*wait, 0, Ordering::Relaxed, Ordering::Relaxed);
+            let closed = state.idle_period.compare_exchange(
+                *period,
+                0,
+                Ordering::Relaxed,
+                Ordering::Relaxed,
+            );
             if closed.is_ok() {
-                self.waiting.fetch_sub(1, Ordering::Relaxed);
+                self.idle_count.fetch_sub(1, Ordering::Relaxed);
                 state.is_closing.store(true, Ordering::Release);
                 if let Some(waker) = state.waker.lock().take() {
                     waker.wake();
@@ -112,12 +122,15 @@ impl ConnectionSlot {
     /// connections and this one must close.
     pub fn poll_idle(&self, context: &mut Context<'_>) -> Poll<()> {
         let state = &self.0.state;
+
+        // Store the waker before `is_closing` is read, or an order to close could be missed.
         {
             let mut waker = state.waker.lock();
             if !waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
                 *waker = Some(context.waker().clone());
             }
         }
+
         if state.busy.load(Ordering::Relaxed) == 0 {
             self.set_idle();
             if state.is_closing.load(Ordering::Acquire) {
@@ -148,12 +161,16 @@ impl ConnectionSlot {
 
     fn set_idle(&self) {
         let Taken { slots, state, .. } = &*self.0;
-        if state.wait.load(Ordering::Relaxed) > 0 || state.is_closing.load(Ordering::Acquire) {
+        let is_idle = state.idle_period.load(Ordering::Relaxed) > 0;
+        if is_idle || state.is_closing.load(Ordering::Acquire) {
             return;
         }
-        let wait = slots.waits.fetch_add(1, Ordering::Relaxed);
-        state.wait.store(wait + 1, Ordering::Relaxed);
-        if slots.waiting.fetch_add(1, Ordering::Relaxed) >= slots.waiting_max {
+
+        let period = slots.idle_periods.fetch_add(1, Ordering::Relaxed) + 1;
+        state.idle_period.store(period, Ordering::Relaxed);
+
+        let idle_count = slots.idle_count.fetch_add(1, Ordering::Relaxed) + 1;
+        if idle_count > slots.idle_max {
             slots.close_longest_idle();
         }
     }
@@ -161,10 +178,15 @@ impl ConnectionSlot {
 
 impl Taken {
     fn set_busy(&self) {
-        if self.state.wait.load(Ordering::Relaxed) > 0
-            && self.state.wait.swap(0, Ordering::Relaxed) > 0
-        {
-            self.slots.waiting.fetch_sub(1, Ordering::Relaxed);
+        if self.state.idle_period.load(Ordering::Relaxed) == 0 {
+            return;
+        }
+
+        // `close_longest_idle` may end the idle period at the same time. Only the one who replaces
+        // its number lowers the count.
+        let period = self.state.idle_period.swap(0, Ordering::Relaxed);
+        if period > 0 {
+            self.slots.idle_count.fetch_sub(1, Ordering::Relaxed);
         }
     }
 }
@@ -178,8 +200,10 @@ impl Drop for Taken {
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        if self.0.0.state.busy.fetch_sub(1, Ordering::Relaxed) == 1 {
-            self.0.set_idle();
+        let Self(slot) = self;
+        let was_last = slot.0.state.busy.fetch_sub(1, Ordering::Relaxed) == 1;
+        if was_last {
+            slot.set_idle();
         }
     }
 }
@@ -207,11 +231,11 @@ mod tests {
         let left: Vec<usize> = (0..32).filter(|at| !waits(&all[*at])).collect();
         assert_eq!(left, [1, 2, 3]);
         assert!(waits(&late) && waits(&busy));
-        assert_eq!(slots.waiting.load(Ordering::Relaxed), 30);
+        assert_eq!(slots.idle_count.load(Ordering::Relaxed), 30);
         drop(response);
-        assert_eq!(slots.waiting.load(Ordering::Relaxed), 31);
+        assert_eq!(slots.idle_count.load(Ordering::Relaxed), 31);
         drop((all, busy, late));
-        assert_eq!(slots.waiting.load(Ordering::Relaxed), 0);
+        assert_eq!(slots.idle_count.load(Ordering::Relaxed), 0);
         assert!(slots.taken.lock().is_empty());
     }
 

@@ -9,11 +9,12 @@
 /// Bytes of UTF-8 text stay unescaped: hyper accepts them, and a target may have at most 65,534
 /// bytes.
 pub(crate) fn escape(target: &[u8]) -> Option<Vec<u8>> {
-    let is_text = std::str::from_utf8(target).is_ok();
-    let must_change = |byte: u8| is_special(byte) || (!byte.is_ascii() && !is_text);
+    let is_utf8 = std::str::from_utf8(target).is_ok();
+    let must_change = |byte: u8| is_special(byte) || (!byte.is_ascii() && !is_utf8);
     if !target.iter().any(|byte| must_change(*byte)) {
         return None;
     }
+
     let mut escaped = Vec::with_capacity(target.len() + 32);
     for &byte in target {
         if must_change(byte) {
@@ -25,7 +26,7 @@ pub(crate) fn escape(target: &[u8]) -> Option<Vec<u8>> {
     Some(escaped)
 }
 
-/// Whether hyper would refuse or misread this target in an HTTP/2 request, so that a placeholder
+/// Whether h2 would refuse or misread this target in an HTTP/2 request, so that a placeholder
 /// must replace the target.
 pub(crate) fn is_misread(target: &[u8]) -> bool {
     target.iter().any(|byte| is_special(*byte) || *byte == 0x7f)

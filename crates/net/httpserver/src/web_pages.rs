@@ -26,19 +26,20 @@ const REFUSAL: &str = "etch: requests from the web pages of other sites are refu
 /// case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WebPages {
-    /// Whether all pages may, `--cors=*`.
+    /// Whether all pages are admitted, `--cors=*`.
     pub admits_all: bool,
     /// The origins in `--cors`.
     pub origins: BTreeSet<String>,
-    /// The hosts whose pages may, at any port: `--console-hosts`.
+    /// The hosts whose pages are admitted at any port, `--console-hosts`.
     pub hosts: BTreeSet<String>,
     /// The names that the operator has given this server. No other site controls them.
     pub own_names: BTreeSet<String>,
 }
 
 impl WebPages {
-    /// Returns the text of the refusal if a foreign page sends this request over loopback. Servers
-    /// that are reached over a network have clients with pages of their own.
+    /// Returns the error message if a foreign page sends this request over loopback. Requests over
+    /// a network are not refused, because such servers have clients with pages of their own.
+    /// `is_plain` tells whether the connection lacks TLS.
     pub fn refusal(
         &self,
         parts: &Parts,
@@ -58,7 +59,9 @@ impl WebPages {
 
         // The browser hides the response from the page's developer.
         static WARNING: Once = Once::new();
-        WARNING.call_once(|| tracing::warn!(page = page_of(parts).map(|it| it.host), "{REFUSAL}"));
+        WARNING.call_once(|| {
+            tracing::warn!(page = page_of(parts).map(|page| page.host), "{REFUSAL}");
+        });
         Some(REFUSAL)
     }
 
@@ -73,8 +76,12 @@ impl WebPages {
         // stays true behind a proxy that replaces `Host`.
         let site = parts.headers.get(FETCH_SITE);
         let is_same_origin = site.is_some_and(|site| site == "same-origin" || site == "none");
+
+        // After DNS rebinding, a request names the other site as its host. That is possible only
+        // without TLS, because this server has no certificate for that name.
         let authority = authority_of(parts);
-        let is_own_host = !is_plain || host_name(authority).is_some_and(|it| self.is_own(it));
+        let is_own_host = !is_plain || host_name(authority).is_some_and(|host| self.is_own(host));
+
         let Some(page) = page_of(parts) else {
             // A page can withhold its address from its GET requests.
             return if site.is_some() { !is_same_origin } else { !is_own_host };
@@ -82,12 +89,15 @@ impl WebPages {
 
         // `null` is the origin of a sandboxed frame or of a local file.
         let Some(scheme) = page.scheme() else { return true };
+
+        // The operator may have admitted the page.
         let page_authority = &page.host.to_ascii_lowercase();
         let origin = format!("{scheme}://{page_authority}");
         let page_host = host_name(page_authority).unwrap_or_default();
         if self.origins.contains(&origin) || self.hosts.contains(page_host) {
             return false;
         }
+
         let is_secure = scheme == "https";
         if is_same_origin && (is_secure || is_loopback(page_host)) {
             return false;
@@ -96,9 +106,12 @@ impl WebPages {
         // WebSocket handshakes lack `Sec-Fetch-Site`. A secure page cannot open a plain socket, so
         // its handshake has come through a proxy that has the certificate for the name.
         let is_secure_socket = is_secure && parts.headers.contains_key(header::SEC_WEBSOCKET_KEY);
-        !(page_authority.eq_ignore_ascii_case(authority) && (is_own_host || is_secure_socket))
+        let is_own_page =
+            page_authority.eq_ignore_ascii_case(authority) && (is_own_host || is_secure_socket);
+        !is_own_page
     }
 
+    /// Whether no other site can point this host at the server.
     fn is_own(&self, host: &str) -> bool {
         is_loopback(host)
             || host.parse::<IpAddr>().is_ok()
@@ -140,6 +153,7 @@ fn may_be_browser(parts: &Parts) -> bool {
     is_referred || has(FETCH_SITE) || has_language || has_engine
 }
 
+/// The URL of the page that has sent a request, if the request names it.
 fn page_of(parts: &Parts) -> Option<Url<'_>> {
     let url = parts.headers.get(header::ORIGIN).or_else(|| parts.headers.get(header::REFERER))?;
     Some(Url::split(url.to_str().unwrap_or_default()))

@@ -20,14 +20,19 @@ enum State {
     Size,
     /// In the size line of a chunk, after the digits of the size.
     Extension,
+    /// Before the LF of the size line.
     SizeEnd,
     Data,
+    /// Before the CR that follows the data.
     DataReturn,
+    /// Before the LF that follows the data.
     DataEnd,
     /// At the start of a trailer line. Trailer lines may follow the last chunk.
     TrailerLine,
     Trailer,
+    /// Before the LF of a trailer line.
     TrailerEnd,
+    /// Before the LF of the empty line that ends the body.
     LastEnd,
     Over,
 }
@@ -42,6 +47,7 @@ impl Chunks {
         let mut at = 0;
         while at < bytes.len() && self.state != State::Over {
             if self.state == State::Data {
+                // The data may contain any bytes, so skip it by its size.
                 let step = usize::try_from(self.size).unwrap_or(usize::MAX).min(bytes.len() - at);
                 self.size -= step as u64;
                 at += step;
@@ -49,7 +55,7 @@ impl Chunks {
                     self.state = State::DataReturn;
                 }
             } else {
-                self.state = self.after(bytes[at])?;
+                self.state = self.state_after(bytes[at])?;
                 at += 1;
             }
         }
@@ -60,7 +66,8 @@ impl Chunks {
         self.state == State::Over
     }
 
-    fn after(&mut self, byte: u8) -> Result<State, Malformed> {
+    /// Parses one byte outside the data of a chunk.
+    fn state_after(&mut self, byte: u8) -> Result<State, Malformed> {
         let expect = |expected: u8, next| if byte == expected { Ok(next) } else { Err(Malformed) };
         match self.state {
             State::Size => match (char::from(byte).to_digit(16), byte) {
@@ -78,9 +85,9 @@ impl Chunks {
                 b'\n' => Err(Malformed),
                 _ => Ok(State::Extension),
             },
-            State::SizeEnd => {
-                expect(b'\n', if self.size == 0 { State::TrailerLine } else { State::Data })
-            }
+            // A size of 0 marks the last chunk.
+            State::SizeEnd if self.size == 0 => expect(b'\n', State::TrailerLine),
+            State::SizeEnd => expect(b'\n', State::Data),
             State::DataReturn => expect(b'\r', State::DataEnd),
             State::DataEnd => expect(b'\n', State::Size),
             State::TrailerLine if byte == b'\r' => Ok(State::LastEnd),

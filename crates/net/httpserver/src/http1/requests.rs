@@ -69,7 +69,7 @@ pub(crate) enum LineSoFar {
 }
 
 impl LineSoFar {
-    fn and(self, bytes: &[u8]) -> Self {
+    fn followed_by(self, bytes: &[u8]) -> Self {
         match (self, bytes) {
             (_, []) => self,
             (Self::Empty, b"\r") => Self::Return,
@@ -86,6 +86,7 @@ impl Requests {
         bytes: &[u8],
         body: impl FnOnce() -> Option<BodySize>,
     ) -> Result<Step, UnknownStartError> {
+        // hyper reads past a head only after it has parsed that head, so the size is known by now.
         if let Self::Head = self {
             *self = match body().ok_or(UnknownStartError)? {
                 BodySize::Bytes(0) => Self::Line,
@@ -93,12 +94,13 @@ impl Requests {
                 BodySize::Chunked => Self::Chunked(Chunks::default()),
             };
         }
+
         if bytes.is_empty() {
             return Ok(Step::More);
         }
         match self {
-            Self::Line => Ok(self.line(bytes)),
-            Self::Headers(_) => Ok(Step::Pass(self.headers(bytes))),
+            Self::Line => Ok(self.parse_line(bytes)),
+            Self::Headers(_) => Ok(Step::Pass(self.parse_headers(bytes))),
             Self::Sized(left) => {
                 let step = usize::try_from(*left).unwrap_or(usize::MAX).min(bytes.len());
                 self.took(step);
@@ -147,7 +149,8 @@ impl Requests {
         matches!(self, Self::Line) && held.is_empty()
     }
 
-    fn line(&mut self, bytes: &[u8]) -> Step {
+    /// Handles the bytes at the start of a request. There must be at least one.
+    fn parse_line(&mut self, bytes: &[u8]) -> Step {
         // hyper also skips empty lines before a request.
         let empty = bytes.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count();
         if empty > 0 {
@@ -156,17 +159,20 @@ impl Requests {
         if bytes[0] == TLS_HANDSHAKE {
             return Step::End;
         }
-        let Some(feed) = memchr(b'\n', bytes) else { return self.begun_line(bytes) };
-        let (line, behind) = bytes.split_at(feed + 1);
+
+        // The target can be corrected only once the line is complete.
+        let Some(feed) = memchr(b'\n', bytes) else { return self.parse_partial_line(bytes) };
+        let (line, following) = bytes.split_at(feed + 1);
+
         *self = Self::Headers(LineSoFar::Empty);
         match rewrite(line) {
             Some(rewritten) => Step::Replace(line.len(), rewritten),
-            None => Step::Pass(line.len() + self.headers(behind)),
+            None => Step::Pass(line.len() + self.parse_headers(following)),
         }
     }
 
     /// Handles a request line of which only the beginning has arrived.
-    fn begun_line(&mut self, bytes: &[u8]) -> Step {
+    fn parse_partial_line(&mut self, bytes: &[u8]) -> Step {
         let method = &bytes[..bytes.len().min(METHOD_MAX_BYTES)];
         match method.iter().position(|byte| !byte.is_ascii_graphic()) {
             None if bytes.len() < METHOD_MAX_BYTES => Step::More,
@@ -174,6 +180,7 @@ impl Requests {
             // have been checked.
             None => Step::End,
             Some(end @ 1..) if method[end] == b' ' && bytes.len() < LINE_MAX_BYTES => Step::More,
+            // The method is invalid, or the line is too long. Let hyper send the error response.
             Some(_) => {
                 *self = Self::Refused;
                 Step::Pass(bytes.len())
@@ -182,19 +189,22 @@ impl Requests {
     }
 
     /// Returns how many of these bytes belong to the request head.
-    fn headers(&mut self, bytes: &[u8]) -> usize {
+    fn parse_headers(&mut self, bytes: &[u8]) -> usize {
         let Self::Headers(line) = self else { return 0 };
+
         let mut start = 0;
         while let Some(length) = memchr(b'\n', &bytes[start..]) {
-            let ended = line.and(&bytes[start..start + length]);
+            let is_empty = line.followed_by(&bytes[start..start + length]) != LineSoFar::Text;
             start += length + 1;
-            if ended != LineSoFar::Text {
+            if is_empty {
                 *self = Self::Head;
                 return start;
             }
             *line = LineSoFar::Empty;
         }
-        *line = line.and(&bytes[start..]);
+
+        // The last line continues in the next read.
+        *line = line.followed_by(&bytes[start..]);
         bytes.len()
     }
 }
@@ -202,11 +212,13 @@ impl Requests {
 /// Returns the request line with a corrected target, or `None` if hyper accepts the target as it
 /// is.
 fn rewrite(line: &[u8]) -> Option<Vec<u8>> {
+    // The target lies between the first two spaces. Most targets have only plain bytes.
     let start = line.iter().position(|byte| *byte == b' ')? + 1;
-    let strange = line[start..].iter().find(|byte| !target::is_plain(**byte))?;
-    if *strange == b' ' {
+    let first_not_plain = line[start..].iter().find(|byte| !target::is_plain(**byte))?;
+    if *first_not_plain == b' ' {
         return None;
     }
+
     let length = memchr(b' ', &line[start..])?;
     let escaped = target::escape(&line[start..start + length])?;
     Some([&line[..start], &escaped, &line[start + length..]].concat())

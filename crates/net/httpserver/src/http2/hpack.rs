@@ -1,5 +1,14 @@
 //! Finds the literal fields of an HPACK header block without the dynamic table of the connection.
 //!
+//! The first bits of an entry tell its kind. An integer begins in the remaining bits:
+//!
+//! ```text
+//!   1xxxxxxx   a whole field from a table
+//!   01xxxxxx   a literal that enters the dynamic table; the integer is the index of its name
+//!   001xxxxx   a new size for the dynamic table
+//!   000?xxxx   a literal that enters no table; the integer is the index of its name
+//! ```
+//!
 //! Source:     RFC 7541 5 and 6, appendix B.
 
 use std::ops::Range;
@@ -13,17 +22,17 @@ pub(super) const PATH: Range<u64> = 4..6;
 /// table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Literal {
-    /// Index of the header name in HPACK's static table. Pseudo-headers get their index even if
-    /// their name is written out; 0 stands for any other name.
+    /// Index of the header name in HPACK's tables. `:authority` and `:path` get their index even if
+    /// their name is written out; any other name that is written out gets 0.
     pub(super) name: u64,
     /// Whether the value of the header field is Huffman-coded.
     pub(super) is_coded: bool,
     /// Whether the header field enters the dynamic table.
     pub(super) is_indexed: bool,
     /// Position in the header block where the header field begins.
-    pub(super) field: usize,
+    pub(super) field_start: usize,
     /// Position in the header block where the encoded length of the value begins.
-    pub(super) start: usize,
+    pub(super) name_end: usize,
     /// Position of the value's bytes in the header block.
     pub(super) value: Range<usize>,
 }
@@ -32,49 +41,64 @@ pub(super) struct Literal {
 /// field. Returns `None` at the end of the block, and if the block is truncated or malformed.
 pub(super) fn next_literal(block: &[u8], at: &mut usize) -> Option<Literal> {
     while let Some(first) = block.get(*at) {
+        // Skip the entries that are not literals.
         if first & 0x80 != 0 {
             integer(block, at, 7)?;
-        } else if first & 0xe0 == 0x20 {
-            integer(block, at, 5)?;
-        } else {
-            let (field, is_indexed) = (*at, first & 0xc0 == 0x40);
-            let mut name = integer(block, at, if is_indexed { 6 } else { 4 })?;
-            if name == 0 {
-                let (is_coded, bytes) = string(block, at)?;
-                name = pseudo_header(is_coded, &block[bytes]);
-            }
-            let start = *at;
-            let (is_coded, value) = string(block, at)?;
-            return Some(Literal { name, is_coded, is_indexed, field, start, value });
+            continue;
         }
+        if is_size_update(*first) {
+            integer(block, at, 5)?;
+            continue;
+        }
+
+        // The index 0 means that the name is written out.
+        let field_start = *at;
+        let is_indexed = first & 0xc0 == 0x40;
+        let mut name = integer(block, at, if is_indexed { 6 } else { 4 })?;
+        if name == 0 {
+            let (is_coded, bytes) = string(block, at)?;
+            name = pseudo_header(is_coded, &block[bytes]);
+        }
+
+        let name_end = *at;
+        let (is_coded, value) = string(block, at)?;
+        return Some(Literal { name, is_coded, is_indexed, field_start, name_end, value });
     }
     None
 }
 
 /// Returns the number of header fields in a block, up to the first malformed one.
 pub(super) fn count_fields(block: &[u8]) -> usize {
-    let (mut at, mut count) = (0, 0);
-    while let Some(first) = block.get(at) {
-        let is_size_update = first & 0xe0 == 0x20;
-        let is_read = match first {
+    let mut at = 0;
+    let mut count = 0;
+    while let Some(&first) = block.get(at) {
+        let is_valid = match first {
             0x80.. => integer(block, &mut at, 7).is_some(),
-            _ if is_size_update => integer(block, &mut at, 5).is_some(),
+            _ if is_size_update(first) => integer(block, &mut at, 5).is_some(),
             _ => next_literal(block, &mut at).is_some(),
         };
-        if !is_read {
+        if !is_valid {
             break;
         }
-        count += usize::from(!is_size_update);
+        if !is_size_update(first) {
+            count += 1;
+        }
     }
     count
 }
 
+fn is_size_update(first_byte: u8) -> bool {
+    first_byte & 0xe0 == 0x20
+}
+
+/// Returns the static index of a written-out `:authority` or `:path`, or 0 for any other name.
 fn pseudo_header(is_coded: bool, name: &[u8]) -> u64 {
     // With or without Huffman coding, the names `:path` and `:authority` have lengths in this
     // range. Names of other lengths need not be decoded.
     if !(4..=10).contains(&name.len()) {
         return 0;
     }
+
     let name = if is_coded { decode(name).unwrap_or_default() } else { name.to_vec() };
     match &name[..] {
         b":authority" => AUTHORITY,
@@ -91,6 +115,8 @@ fn integer(block: &[u8], at: &mut usize, prefix: u32) -> Option<u64> {
     if value < mask {
         return Some(value);
     }
+
+    // The prefix is full. Each further byte adds seven bits, and its top bit announces another one.
     for shift in (0..28).step_by(7) {
         let byte = u64::from(*block.get(*at)?);
         *at += 1;
@@ -119,6 +145,7 @@ pub(super) fn plain_string(bytes: &[u8]) -> Vec<u8> {
     match u8::try_from(bytes.len()) {
         Ok(length @ 0..0x7f) => out.push(length),
         _ => {
+            // The length does not fit into the prefix, so encode the rest as `integer` reads it.
             out.push(0x7f);
             let mut rest = bytes.len() - 0x7f;
             while rest >= 0x80 {
@@ -128,6 +155,7 @@ pub(super) fn plain_string(bytes: &[u8]) -> Vec<u8> {
             out.push(rest.to_le_bytes()[0]);
         }
     }
+
     out.extend_from_slice(bytes);
     out
 }
@@ -136,12 +164,15 @@ pub(super) fn plain_string(bytes: &[u8]) -> Vec<u8> {
 /// codes of all those bytes have more than eleven bits and begin with eight ones, but the padding
 /// at the end of a string has at most seven ones.
 pub(super) fn may_need_escape(coded: &[u8]) -> bool {
+    // The number of consecutive ones at the end of the bytes so far.
     let mut ones = 0;
-    coded.iter().any(|byte| {
-        let is_run = ones + byte.leading_ones() >= 8;
-        ones = if *byte == 0xff { ones + 8 } else { byte.trailing_ones() };
-        is_run
-    })
+    for byte in coded {
+        if ones + byte.leading_ones() >= 8 {
+            return true;
+        }
+        ones = byte.trailing_ones();
+    }
+    false
 }
 
 /// Number of bits in the Huffman code of each byte. The code is canonical: shorter codes come
@@ -170,17 +201,22 @@ const CODE_BITS: [u8; 256] = [
 pub(super) fn decode(coded: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(coded.len() * 8 / 5);
     let bits = coded.iter().flat_map(|byte| (0..8).rev().map(move |bit| byte >> bit & 1));
-    let (mut code, mut length) = (0_u32, 0_usize);
+
+    // Collect bits until they form a code. No code has more than 30 bits.
+    let mut code = 0_u32;
+    let mut length = 0_usize;
     for bit in bits {
         code = code << 1 | u32::from(bit);
         length += 1;
         if let Some(byte) = CODES.byte(code, length) {
             out.push(byte);
-            (code, length) = (0, 0);
+            code = 0;
+            length = 0;
         } else if length >= 30 {
             return None;
         }
     }
+
     // What remains after the last code must be valid padding: fewer than eight bits, all of them
     // ones.
     (length < 8 && code + 1 == 1 << length).then_some(out)
@@ -188,6 +224,7 @@ pub(super) fn decode(coded: &[u8]) -> Option<Vec<u8>> {
 
 /// The Huffman codes in order of their length. The arrays of 31 are indexed by that length.
 struct Codes {
+    /// The lowest code of each length. The other codes of that length follow without gaps.
     first: [u32; 31],
     count: [u32; 31],
     /// For each code length, the index in `bytes` of the first code.
@@ -200,10 +237,13 @@ static CODES: Codes = Codes::of(&CODE_BITS);
 impl Codes {
     const fn of(lengths: &[u8; 256]) -> Self {
         let mut codes = Self { first: [0; 31], count: [0; 31], slot: [0; 31], bytes: [0; 256] };
-        let (mut length, mut code, mut slot) = (1, 0, 0);
+        let mut length = 1;
+        let mut code = 0;
+        let mut slot = 0;
         while length <= 30 {
             codes.first[length] = code;
             codes.slot[length] = slot;
+
             let mut byte = 0;
             while byte < 256 {
                 if lengths[byte] as usize == length {
@@ -213,16 +253,21 @@ impl Codes {
                 }
                 byte += 1;
             }
+
+            // The next length continues after the last code of this length, with one more bit.
             code = (code + codes.count[length]) << 1;
             length += 1;
         }
         codes
     }
 
+    /// Returns the byte for which these `length` bits stand, if they are a complete code.
     fn byte(&self, code: u32, length: usize) -> Option<u8> {
-        let slot = code.checked_sub(self.first[length])?;
-        let is_one = slot < self.count[length];
-        is_one.then(|| self.bytes[self.slot[length] + slot as usize])
+        let offset = code.checked_sub(self.first[length])?;
+        if offset >= self.count[length] {
+            return None;
+        }
+        Some(self.bytes[self.slot[length] + offset as usize])
     }
 }
 

@@ -59,6 +59,7 @@ const SEND_BUFFER_BYTES: usize = 128 << 10;
 type Handshake<S> = h2::server::Handshake<TurnSocket<Socket<S>>, Bytes>;
 type Open<S> = h2::server::Connection<TurnSocket<Socket<S>>, Bytes>;
 
+/// An HTTP/2 connection with its calls. Each poll is one turn.
 struct Connection<S, F, C> {
     state: State<S>,
     /// A second handle to `h2`'s socket, used to flush it.
@@ -68,6 +69,7 @@ struct Connection<S, F, C> {
     calls: FuturesUnordered<C>,
     turn: Arc<Turn>,
     keep_alive: KeepAlive,
+    /// `None` once the stream window has its final size.
     growth: Option<Growth>,
     is_stopping: bool,
 }
@@ -108,6 +110,7 @@ where
     fn new(socket: Socket<S>, limits: &Limits, start: F) -> Self {
         let turn = Arc::<Turn>::default();
         let keep_alive = KeepAlive::new(limits.ping_interval, limits.ping_timeout);
+
         let handshake = h2::server::Builder::new()
             .max_concurrent_streams(limits.streams)
             .initial_window_size(limits.stream_window_bytes)
@@ -123,6 +126,7 @@ where
             // needed.
             .data_frame_budget(usize::MAX)
             .handshake(TurnSocket::new(socket.clone(), Arc::clone(&turn)));
+
         Self {
             state: State::Handshake(Box::new(handshake)),
             socket,
@@ -135,42 +139,66 @@ where
         }
     }
 
+    /// Does all work that is possible now, except the final flush. Ready when the connection ends.
     fn take_turn(&mut self, context: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         self.turn.begin();
-        self.poll_calls(context);
-        let before = self.calls.len();
-        let mut served = self.poll_socket(context);
-        if served.is_pending() && self.calls.len() > before {
-            // New calls run while their requests are still in the processor's cache.
-            self.poll_calls(context);
-            let before = self.calls.len();
-            served = self.poll_socket(context);
-            if self.calls.len() > before {
-                context.waker().wake_by_ref();
-            }
-        }
+        let served = self.poll_calls_and_socket(context);
         if served.is_ready() {
             return served;
         }
-        if let (State::Open(connection), Some(growth)) = (&mut self.state, &mut self.growth)
-            && let Some(bytes) =
-                growth.decide(self.turn.read_bytes(), self.socket.acknowledged_at())
-            && connection.set_initial_window_size(bytes).is_ok()
-        {
-            self.growth = None;
+
+        self.grow_window(context);
+
+        ready!(self.keep_alive.poll_dead(context, self.turn.last_received()));
+        self.close_after_ping_timeout(context);
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_calls_and_socket(&mut self, context: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
+        // The calls run first, so that `h2` can write their responses in this turn.
+        self.poll_calls(context);
+        let calls_before = self.calls.len();
+        let served = self.poll_socket(context);
+        if served.is_ready() || self.calls.len() == calls_before {
+            return served;
+        }
+
+        // New calls run while their requests are still in the processor's cache.
+        self.poll_calls(context);
+        let calls_before = self.calls.len();
+        let served = self.poll_socket(context);
+
+        // Calls that have arrived only now were never polled, so nothing else would wake them.
+        if self.calls.len() > calls_before {
             context.waker().wake_by_ref();
         }
-        if self.keep_alive.poll_dead(context, self.turn.last_received()).is_pending() {
-            return Poll::Pending;
+        served
+    }
+
+    /// Gives the stream window its final size, as soon as [`Growth`] has decided on that size.
+    fn grow_window(&mut self, context: &mut Context<'_>) {
+        let State::Open(connection) = &mut self.state else { return };
+        let Some(growth) = &mut self.growth else { return };
+        let window_bytes = growth.decide(self.turn.read_bytes(), self.socket.acknowledged_at());
+        let Some(window_bytes) = window_bytes else { return };
+
+        // `h2` refuses while earlier settings are unacknowledged. The next turn then tries again.
+        let changed = connection.set_initial_window_size(window_bytes);
+        if changed.is_ok() {
+            self.growth = None;
+            // `h2` sends the new setting only when it is polled again.
+            context.waker().wake_by_ref();
         }
+    }
+
+    fn close_after_ping_timeout(&mut self, context: &mut Context<'_>) {
         Disconnect::PingTimeout.log(self.socket.remote());
+
+        // The client may never read again, so try only once to send it a GOAWAY frame.
         if let State::Open(connection) = &mut self.state {
             connection.abrupt_shutdown(Reason::NO_ERROR);
-            // If there is room to write, this tells the client why the connection closes. A client
-            // that has disconnected reads nothing.
             drop(self.poll_socket(context));
         }
-        Poll::Ready(Ok(()))
     }
 
     /// Reads and writes the socket, and starts the calls that have arrived.
@@ -181,6 +209,8 @@ where
                 State::Handshake(handshake) => {
                     let mut connection = ready!(Pin::new(handshake).poll(context))?;
                     self.keep_alive.begin(connection.ping_pong());
+
+                    // `stop` may have been called during the handshake.
                     if self.is_stopping {
                         connection.graceful_shutdown();
                     }
@@ -188,6 +218,7 @@ where
                     continue;
                 }
             };
+
             let Some(call) = ready!(connection.poll_accept(context)) else {
                 return Poll::Ready(Ok(()));
             };
@@ -196,13 +227,15 @@ where
         }
     }
 
-    /// Runs the calls that can continue. The runtime's budget for a task is meant for one call, and
-    /// the set already returns after each has had its turn.
+    /// Runs the calls that can continue.
     fn poll_calls(&mut self, context: &mut Context<'_>) {
         let all = poll_fn(|context| {
             while ready!(self.calls.poll_next_unpin(context)).is_some() {}
             Poll::Ready(())
         });
+
+        // tokio's budget for a task is meant for one call, but this task runs many. They cannot
+        // starve other tasks, because `FuturesUnordered` yields after it has polled each of them.
         let _ = pin!(tokio::task::unconstrained(all)).poll(context);
     }
 }
@@ -231,12 +264,14 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let served = self.take_turn(context);
+
         // Requests that have arrived meanwhile, also on this connection, must not wait for the rest
         // of a long transfer.
         if self.turn.is_long() {
             executor::poll_sockets_soon();
         }
 
+        // `TurnSocket` ignores the flushes of `h2`. This one sends all responses of the turn.
         match Pin::new(&mut self.socket).poll_flush(context) {
             Poll::Ready(Err(error)) if served.is_pending() => {
                 tracing::debug!(%error, "client connection ended");

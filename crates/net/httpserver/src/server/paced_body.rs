@@ -11,8 +11,10 @@ use tokio::sync::oneshot;
 /// hyper may queue 16 chunks up to this size, and write them together.
 const SMALL_CHUNK_BYTES: usize = 2 << 10;
 
+/// A response body that yields nothing while hyper still holds a large chunk of it.
 pub(super) struct PacedBody<B> {
     body: B,
+    /// Completes when hyper drops the last large [`Chunk`], which it does after writing it.
     written: Option<oneshot::Receiver<()>>,
 }
 
@@ -34,11 +36,13 @@ impl<B: Body<Data = Bytes> + Unpin> Body for PacedBody<B> {
             drop(ready!(Pin::new(written).poll(context)));
             self.written = None;
         }
+
         Pin::new(&mut self.body).poll_frame(context).map_ok(|frame| {
             frame.map_data(|data| {
                 if data.len() <= SMALL_CHUNK_BYTES || self.body.is_end_stream() {
                     return data;
                 }
+
                 let (sender, receiver) = oneshot::channel();
                 self.written = Some(receiver);
                 Bytes::from_owner(Chunk { data, _on_drop: sender })
@@ -55,6 +59,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for PacedBody<B> {
     }
 }
 
+/// Data that tells its [`PacedBody`] when it is dropped.
 struct Chunk {
     data: Bytes,
     _on_drop: oneshot::Sender<()>,

@@ -16,26 +16,23 @@ const STRIKES_MAX: u32 = 2;
 /// Shortest allowed time between pings from a client that has no open stream.
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 3600);
 
-/// The lowest flag of a frame: `END_STREAM` in DATA and HEADERS frames, `ACK` in others.
-const FLAG_ONE: u8 = 1;
+/// A flag of DATA and HEADERS frames.
+const END_STREAM: u8 = 1;
+/// A flag of SETTINGS and PING frames.
+const ACK: u8 = 1;
+/// The error code and the explanation in the GOAWAY frame, as grpc-go sends them.
 const ENHANCE_YOUR_CALM: u32 = 11;
 const DEBUG_DATA: &[u8] = b"too_many_pings";
 
 /// Checks the pings of one connection.
 #[derive(Debug)]
 pub struct Pings {
-    min_time: Option<Duration>,
     inbound: Frames,
     outbound: Frames,
-    open: BTreeSet<u32>,
-    newest: u32,
-    last: Option<Instant>,
-    strikes: u32,
-    /// Whether the server has sent headers or data since the last ping from the client. If so, the
-    /// next ping is allowed at any time.
-    ping_allowed: bool,
-    too_many: bool,
-    /// When the client first acknowledged the settings of the server.
+    streams: OpenStreams,
+    limit: PingLimit,
+    /// When the client first acknowledged the settings of the server. `h2` does not report this
+    /// time, from which the round trip is calculated.
     pub(crate) acknowledged_at: Option<Instant>,
 }
 
@@ -45,56 +42,48 @@ impl Pings {
     #[must_use]
     pub fn new(min_time: Option<Duration>) -> Self {
         Self {
-            min_time,
             inbound: Frames::default(),
             outbound: Frames::default(),
-            open: BTreeSet::new(),
-            newest: 0,
-            last: None,
-            strikes: 0,
-            ping_allowed: false,
-            too_many: false,
+            streams: OpenStreams::default(),
+            limit: PingLimit { min_time, ..PingLimit::default() },
             acknowledged_at: None,
         }
     }
 
     /// Looks for pings and stream changes in bytes received from the client.
     pub fn received(&mut self, bytes: &[u8], now: impl Fn() -> Instant) {
-        let mut inbound = std::mem::take(&mut self.inbound);
-        inbound.push(bytes, |head| match head.kind {
-            HEADERS if head.stream > self.newest => {
-                self.newest = head.stream;
-                self.open.insert(head.stream);
-            }
-            RST_STREAM => {
-                self.open.remove(&head.stream);
-            }
-            SETTINGS if head.flags & FLAG_ONE != 0 => {
+        self.inbound.push(bytes, |head| match head.kind {
+            HEADERS => self.streams.open(head.stream),
+            RST_STREAM => self.streams.close(head.stream),
+            SETTINGS if head.flags & ACK != 0 => {
                 self.acknowledged_at.get_or_insert_with(&now);
             }
-            PING if head.flags & FLAG_ONE == 0 => self.check_ping(now()),
+            PING if head.flags & ACK == 0 => self.limit.count_ping(now(), &self.streams),
             _ => {}
         });
-        self.inbound = inbound;
     }
 
     /// Looks for stream changes in bytes sent to the client, and shows each frame to `seen`.
     pub(crate) fn sent(&mut self, bytes: &[u8], seen: impl Fn(&Head<'_>)) {
-        let mut outbound = std::mem::take(&mut self.outbound);
-        outbound.push(bytes, |head| {
+        self.outbound.push(bytes, |head| {
             seen(&head);
-            self.ping_allowed |= matches!(head.kind, DATA | HEADERS);
-            let ends = matches!(head.kind, DATA | HEADERS) && head.flags & FLAG_ONE != 0;
-            if ends || head.kind == RST_STREAM {
-                self.open.remove(&head.stream);
+
+            match head.kind {
+                DATA | HEADERS => {
+                    self.limit.is_next_ping_free = true;
+                    if head.flags & END_STREAM != 0 {
+                        self.streams.close(head.stream);
+                    }
+                }
+                RST_STREAM => self.streams.close(head.stream),
+                _ => {}
             }
         });
-        self.outbound = outbound;
     }
 
     /// Whether the client has sent so many early pings that the connection must be closed.
     pub(crate) fn are_too_many(&self) -> bool {
-        self.too_many
+        self.limit.is_exceeded
     }
 
     /// Returns the GOAWAY frame that tells the client why it is disconnected, or `None` if the
@@ -103,28 +92,74 @@ impl Pings {
         if !self.outbound.is_between() {
             return None;
         }
-        let length = 8 + DEBUG_DATA.len();
+
+        // The header: three bytes of length, the type, no flags, and stream 0.
+        let length = 2 * size_of::<u32>() + DEBUG_DATA.len();
         let length = u32::try_from(length).unwrap_or(0).to_be_bytes();
         let mut frame = length[1..].to_vec();
         frame.extend_from_slice(&[GOAWAY, 0, 0, 0, 0, 0]);
-        frame.extend_from_slice(&self.newest.to_be_bytes());
+
+        frame.extend_from_slice(&self.streams.newest.to_be_bytes());
         frame.extend_from_slice(&ENHANCE_YOUR_CALM.to_be_bytes());
         frame.extend_from_slice(DEBUG_DATA);
         Some(frame)
     }
+}
 
-    fn check_ping(&mut self, now: Instant) {
+/// The streams that the client has opened, and that are neither reset nor ended by the server.
+#[derive(Debug, Default)]
+struct OpenStreams {
+    ids: BTreeSet<u32>,
+    /// The highest ID that the client has used.
+    newest: u32,
+}
+
+impl OpenStreams {
+    fn open(&mut self, id: u32) {
+        // The IDs of new streams ascend. Other headers from the client are trailers.
+        if id > self.newest {
+            self.newest = id;
+            self.ids.insert(id);
+        }
+    }
+
+    fn close(&mut self, id: u32) {
+        self.ids.remove(&id);
+    }
+}
+
+/// Counts the pings that come too early. Each of them is called a strike.
+#[derive(Debug, Default)]
+struct PingLimit {
+    /// Shortest allowed time between pings while a stream is open. `None` allows any rate.
+    min_time: Option<Duration>,
+    last_ping_at: Option<Instant>,
+    strikes: u32,
+    /// Whether the server has sent headers or data since the last ping from the client. If so, the
+    /// next ping is allowed at any time.
+    is_next_ping_free: bool,
+    is_exceeded: bool,
+}
+
+impl PingLimit {
+    fn count_ping(&mut self, now: Instant, streams: &OpenStreams) {
         let Some(min_time) = self.min_time else { return };
-        let before = self.last.replace(now);
-        if std::mem::take(&mut self.ping_allowed) {
+        let previous = self.last_ping_at.replace(now);
+
+        // gRPC clients also ping when data arrives, to measure the bandwidth.
+        if self.is_next_ping_free {
+            self.is_next_ping_free = false;
             self.strikes = 0;
             return;
         }
-        let min_time = if self.open.is_empty() { IDLE_MIN_TIME } else { min_time };
-        if before.is_some_and(|before| now.saturating_duration_since(before) < min_time) {
+
+        let min_time = if streams.ids.is_empty() { IDLE_MIN_TIME } else { min_time };
+        if previous.is_some_and(|previous| now.saturating_duration_since(previous) < min_time) {
             self.strikes += 1;
         }
-        self.too_many |= self.strikes > STRIKES_MAX;
+        if self.strikes > STRIKES_MAX {
+            self.is_exceeded = true;
+        }
     }
 }
 
@@ -182,7 +217,7 @@ mod tests {
         for _ in 0..20 {
             pings.received(&frame(PING, 0, 0, 8), || now);
             pings.sent(&frame(DATA, 0, 1, 200), |_| {});
-            pings.received(&frame(PING, FLAG_ONE, 0, 8), || now);
+            pings.received(&frame(PING, ACK, 0, 8), || now);
         }
         assert!(!pings.are_too_many());
     }

@@ -54,6 +54,7 @@ struct State {
     stream: Option<RecvStream>,
     /// The first frame, until it is read or the call waits.
     first: Bytes,
+    /// The joined payload of the frames that were taken out of `h2` while the call waited.
     kept: BytesMut,
     /// Whether `h2` has reported the end of the body or an error.
     is_over: bool,
@@ -72,10 +73,13 @@ pub(super) fn receive(request: Request<RecvStream>) -> (Request<Received>, Unrea
         // `h2` reports an error again on the next read.
         Poll::Ready(Some(Err(_)) | None) | Poll::Pending => Bytes::new(),
     };
+
+    // A body that is already complete needs no buffer.
     if stream.is_end_stream() {
         release(&mut stream, &first);
         return (Request::from_parts(parts, Received(Source::Whole(first))), Unread(None));
     }
+
     let length = parts.headers.get(header::CONTENT_LENGTH);
     let announced = length.and_then(|length| length.to_str().ok()?.parse().ok());
     let state = State {
@@ -87,6 +91,7 @@ pub(super) fn receive(request: Request<RecvStream>) -> (Request<Received>, Unrea
         reader: None,
     };
     let buffer = Buffer(Arc::new(Mutex::new(state)));
+
     let received = Received(Source::Arriving { buffer: buffer.clone(), announced });
     (Request::from_parts(parts, received), Unread(Some(buffer)))
 }
@@ -101,8 +106,11 @@ impl Unread {
     /// Moves received payload from `h2` to the buffer, although the reader has not asked for it.
     /// The call must do this each time before it waits.
     pub(super) fn keep(&self, context: &mut Context<'_>) {
-        let reader = self.0.as_ref().and_then(|buffer| buffer.lock().keep(context));
-        reader.into_iter().for_each(Waker::wake);
+        let Some(buffer) = &self.0 else { return };
+        let reader = buffer.lock().keep(context);
+        if let Some(reader) = reader {
+            reader.wake();
+        }
     }
 }
 
@@ -110,12 +118,16 @@ impl Unread {
 /// directly.
 impl Drop for Unread {
     fn drop(&mut self) {
-        let reader = self.0.as_ref().and_then(|buffer| {
-            let mut state = buffer.lock();
-            state.call = None;
-            state.reader.take()
-        });
-        reader.into_iter().for_each(Waker::wake);
+        let Some(buffer) = &self.0 else { return };
+        let mut state = buffer.lock();
+        state.call = None;
+        let reader = state.reader.take();
+        drop(state);
+
+        // A waiting reader must poll again, to register its own waker with `h2`.
+        if let Some(reader) = reader {
+            reader.wake();
+        }
     }
 }
 
@@ -129,10 +141,17 @@ impl State {
     /// Moves received payload from `h2` to the buffer. If there was any, returns the waker of the
     /// waiting reader.
     fn keep(&mut self, context: &mut Context<'_>) -> Option<Waker> {
-        let stream = self.stream.as_mut().filter(|_| !self.is_over)?;
+        let stream = self.stream.as_mut()?;
+        if self.is_over {
+            return None;
+        }
+
+        // `poll_next` needs the call's waker too.
         if !self.call.as_ref().is_some_and(|call| call.will_wake(context.waker())) {
             self.call = Some(context.waker().clone());
         }
+
+        // Join the frames, because a short message costs much more as a frame than as plain bytes.
         self.kept.extend_from_slice(&std::mem::take(&mut self.first));
         let mut has_news = false;
         while let Poll::Ready(data) = stream.poll_data(context) {
@@ -145,14 +164,19 @@ impl State {
             };
             self.kept.extend_from_slice(&data);
         }
+
         if has_news { self.reader.take() } else { None }
     }
 
+    /// Returns the next chunk for the reader, and gives the client credit for it.
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, h2::Error>>> {
         let Some(stream) = &mut self.stream else { return Poll::Ready(None) };
+
         let data = if !self.first.is_empty() {
             std::mem::take(&mut self.first)
         } else if self.kept.is_empty() {
+            // `h2` remembers only one waker. It must be the call's, because the call takes frames
+            // out of `h2` even if the reader does not come back.
             let waker = self.call.as_ref().unwrap_or(context.waker());
             match stream.poll_data(&mut Context::from_waker(waker)) {
                 Poll::Ready(Some(Ok(data))) => data,
@@ -168,6 +192,7 @@ impl State {
         } else {
             self.kept.split_to(CHUNK_BYTES).freeze()
         };
+
         release(stream, &data);
         Poll::Ready(Some(Ok(data)))
     }
@@ -182,7 +207,8 @@ impl Body for Received {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
         let next = match &mut self.0 {
-            Source::Whole(data) => (!data.is_empty()).then(|| Ok(std::mem::take(data))),
+            Source::Whole(data) if data.is_empty() => None,
+            Source::Whole(data) => Some(Ok(std::mem::take(data))),
             Source::Arriving { buffer, announced } => {
                 let next = ready!(buffer.lock().poll_next(context));
                 if let (Some(announced), Some(Ok(data))) = (announced, &next) {
@@ -220,9 +246,12 @@ impl Body for Received {
 impl Drop for Received {
     fn drop(&mut self) {
         let Source::Arriving { buffer, .. } = &self.0 else { return };
+
+        // The call still holds the buffer, so its contents must be freed here.
         let mut state = buffer.lock();
         let stream = state.stream.take();
-        (state.first, state.kept) = Default::default();
+        state.first = Bytes::new();
+        state.kept = BytesMut::new();
         state.reader = None;
         drop(state);
         drop(stream);

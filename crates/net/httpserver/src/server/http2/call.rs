@@ -36,12 +36,16 @@ pub(super) fn serve(
     unread: Unread,
 ) -> impl Future<Output = ()> {
     async move {
-        let begun = begin(pin!(call.respond()), &mut reply, &unread).await;
+        let begun = send_head(pin!(call.respond()), &mut reply, &unread).await;
         let sent = match begun {
-            Ok(Some(mut rest)) => send(&mut rest.0, &mut rest.1, &unread).await,
+            Ok(Some(mut rest)) => {
+                let (body, stream) = &mut rest;
+                send_body(body, stream, &unread).await
+            }
             Ok(None) => Ok(()),
             Err(error) => Err(error),
         };
+
         if let Err(error) = sent {
             tracing::debug!(%error, "call ended");
         }
@@ -49,32 +53,36 @@ pub(super) fn serve(
 }
 
 /// Waits for the response and sends its headers. Returns its body, unless that is empty.
-async fn begin<B: ResponseBody>(
+async fn send_head<B: ResponseBody>(
     mut response: Pin<&mut impl Future<Output = Response<B>>>,
     reply: &mut SendResponse<Bytes>,
     unread: &Unread,
 ) -> Result<Option<(B, SendStream<Bytes>)>, h2::Error> {
     let response = std::future::poll_fn(|context| match response.as_mut().poll(context) {
         Poll::Ready(response) => Poll::Ready(Ok(response)),
-        Poll::Pending => wait(reply.poll_reset(context), unread, context).map(Err),
+        Poll::Pending => poll_cancelled(reply.poll_reset(context), unread, context).map(Err),
     });
     let (parts, body) = response.await?.into_parts();
-    let is_whole = body.is_end_stream();
-    let head = Response::from_parts(head(parts, &body), ());
+
+    let is_empty = body.is_end_stream();
+    let head = Response::from_parts(complete_headers(parts, &body), ());
     let stream = reply
-        .send_response(head, is_whole)
+        .send_response(head, is_empty)
         .inspect_err(|_| reply.send_reset(Reason::INTERNAL_ERROR))?;
-    Ok((!is_whole).then_some((body, stream)))
+    Ok(if is_empty { None } else { Some((body, stream)) })
 }
 
 /// Completes the headers of an HTTP response. The headers of a gRPC response need no changes.
-fn head(mut parts: Parts, body: &impl ResponseBody) -> Parts {
+fn complete_headers(mut parts: Parts, body: &impl ResponseBody) -> Parts {
     if body.is_grpc() {
         return parts;
     }
+
     for name in HTTP1_HEADERS {
         parts.headers.remove(name);
     }
+
+    // hyper adds these two headers to HTTP/1 responses, but `h2` adds none.
     let now = httpdate::fmt_http_date(std::time::SystemTime::now());
     if let Ok(date) = HeaderValue::from_str(&now) {
         parts.headers.entry(header::DATE).or_insert(date);
@@ -85,7 +93,8 @@ fn head(mut parts: Parts, body: &impl ResponseBody) -> Parts {
     parts
 }
 
-async fn send(
+/// Sends the body and the trailers of a response, as fast as flow control allows.
+async fn send_body(
     body: &mut impl ResponseBody,
     stream: &mut SendStream<Bytes>,
     unread: &Unread,
@@ -94,7 +103,7 @@ async fn send(
     loop {
         let next = std::future::poll_fn(|context| match Pin::new(&mut *body).poll_frame(context) {
             Poll::Ready(frame) => Poll::Ready(Ok(frame)),
-            Poll::Pending => wait_to_send(body, stream, unread, context).map(Err),
+            Poll::Pending => poll_aborted(body, stream, unread, context).map(Err),
         });
         let mut data = match next.await?.transpose() {
             Ok(None) => return stream.send_data(Bytes::new(), true),
@@ -111,17 +120,23 @@ async fn send(
                 return Ok(());
             }
         };
+
+        // An empty frame is only worth sending if it ends the stream.
         let is_last = body.is_end_stream();
         if data.is_empty() && !is_last {
             continue;
         }
-        if !(is_first && data.len() <= FIRST_CHUNK_BYTES) {
-            room(body, stream, unread).await?;
+
+        let is_small_first_chunk = is_first && data.len() <= FIRST_CHUNK_BYTES;
+        if !is_small_first_chunk {
+            wait_for_capacity(body, stream, unread).await?;
         }
         is_first = false;
+
+        // Pass a large chunk in slices, so that other streams get credit in between.
         while data.len() > SLICE_BYTES {
             stream.send_data(data.split_to(SLICE_BYTES), false)?;
-            room(body, stream, unread).await?;
+            wait_for_capacity(body, stream, unread).await?;
         }
         stream.send_data(data, is_last)?;
         if is_last {
@@ -130,9 +145,9 @@ async fn send(
     }
 }
 
-/// Waits until flow control allows more data to be sent to the client, so that `h2` holds at most
-/// one chunk of the response.
-async fn room(
+/// Waits until flow control allows more data to be sent to the client. Without this wait, `h2`
+/// would buffer any amount of data.
+async fn wait_for_capacity(
     body: &mut impl ResponseBody,
     stream: &mut SendStream<Bytes>,
     unread: &Unread,
@@ -140,6 +155,7 @@ async fn room(
     // Only a single byte is reserved: capacity that is reserved and not used would be unavailable
     // to the other streams.
     stream.reserve_capacity(1);
+
     std::future::poll_fn(|context| {
         while stream.capacity() == 0 {
             match stream.poll_capacity(context) {
@@ -147,19 +163,19 @@ async fn room(
                 Poll::Ready(Some(Err(error))) => return Poll::Ready(Err(error)),
                 // The stream is closed. The next attempt to send reports that.
                 Poll::Ready(None) => break,
-                Poll::Pending => {
-                    return wait_to_send(body, stream, unread, context).map(Err);
-                }
+                Poll::Pending => return poll_aborted(body, stream, unread, context).map(Err),
             }
         }
+
         body.moved();
         Poll::Ready(Ok(()))
     })
     .await
 }
 
-/// Like [`wait`], once the headers are sent.
-fn wait_to_send(
+/// Like [`poll_cancelled`], once the headers are sent. Also resets the stream if its body asks for
+/// that.
+fn poll_aborted(
     body: &mut impl ResponseBody,
     stream: &mut SendStream<Bytes>,
     unread: &Unread,
@@ -170,19 +186,23 @@ fn wait_to_send(
         stream.send_reset(Reason::INTERNAL_ERROR);
         return Poll::Ready(Reason::INTERNAL_ERROR.into());
     }
-    wait(stream.poll_reset(context), unread, context)
+    poll_cancelled(stream.poll_reset(context), unread, context)
 }
 
 /// Must be called while there is nothing to send. Ready when the client has cancelled the call or
 /// disconnected.
-fn wait(
+fn poll_cancelled(
     reset: Poll<Result<Reason, h2::Error>>,
     unread: &Unread,
     context: &mut Context<'_>,
 ) -> Poll<h2::Error> {
-    if let Poll::Ready(reason) = reset {
-        return Poll::Ready(reason.map_or_else(|error| error, h2::Error::from));
+    match reset {
+        Poll::Ready(Ok(reason)) => Poll::Ready(reason.into()),
+        Poll::Ready(Err(error)) => Poll::Ready(error),
+        Poll::Pending => {
+            // No frame of the request may stay inside `h2` while the call waits.
+            unread.keep(context);
+            Poll::Pending
+        }
     }
-    unread.keep(context);
-    Poll::Pending
 }

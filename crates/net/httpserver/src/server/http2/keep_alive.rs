@@ -26,7 +26,8 @@ impl KeepAlive {
     /// Pings a client that has sent nothing for `interval`. The client must then send something
     /// within `timeout`.
     pub(super) fn new(interval: Duration, timeout: Duration) -> Self {
-        let (interval, timeout) = (interval.min(LONGEST), timeout.min(LONGEST));
+        let interval = interval.min(LONGEST);
+        let timeout = timeout.min(LONGEST);
         let timer = Box::pin(tokio::time::sleep(interval));
         Self { interval, timeout, pings: None, timer, pinged_at: None }
     }
@@ -36,8 +37,8 @@ impl KeepAlive {
         self.pings = pings;
     }
 
-    /// Ready when the client has not acknowledged a ping in time. `last_received` is the time at which
-    /// data last arrived from the client.
+    /// Ready when the client has sent nothing within the timeout after a ping. `last_received` is
+    /// the time at which data last arrived from the client.
     pub(super) fn poll_dead(
         &mut self,
         context: &mut Context<'_>,
@@ -45,16 +46,19 @@ impl KeepAlive {
     ) -> Poll<()> {
         loop {
             ready!(self.timer.as_mut().poll(context));
+
             let until = match self.pinged_at {
                 Some(pinged_at) if last_received < pinged_at => return Poll::Ready(()),
+                // Any data shows that the client is alive, not only the acknowledgement.
                 Some(_) => {
                     self.pinged_at = None;
                     self.take_pong(context);
                     last_received + self.interval
                 }
+                // Received data does not reset the timer, so the ping may not be due yet.
                 None if last_received.elapsed() < self.interval => last_received + self.interval,
                 None => {
-                    self.ask();
+                    self.send_ping();
                     Instant::now() + self.timeout
                 }
             };
@@ -62,10 +66,10 @@ impl KeepAlive {
         }
     }
 
-    fn ask(&mut self) {
+    fn send_ping(&mut self) {
         if let Some(pings) = &mut self.pings {
-            // Sending fails if an earlier ping is still unacknowledged. The response to the earlier ping
-            // then serves the same purpose.
+            // Sending fails if an earlier ping is still unacknowledged. The response to the earlier
+            // ping then serves the same purpose.
             drop(pings.send_ping(Ping::opaque()));
         }
         self.pinged_at = Some(Instant::now());

@@ -59,15 +59,14 @@ impl Turn {
         self.origin + Duration::from_nanos(self.last_received_ns.load(Ordering::Relaxed))
     }
 
-    fn read(&self, bytes: usize) {
+    fn count_read(&self, bytes: usize) {
         self.read_bytes.fetch_add(bytes, Ordering::Relaxed);
         let last_received_ns = u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX);
         self.last_received_ns.store(last_received_ns, Ordering::Relaxed);
     }
 
-    fn wrote(&self, bytes: usize) -> usize {
+    fn count_written(&self, bytes: usize) {
         self.written_bytes.fetch_add(bytes, Ordering::Relaxed);
-        bytes
     }
 
     fn is_over(&self) -> bool {
@@ -100,9 +99,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for TurnSocket<S> {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
+
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(context, buf))?;
-        self.turn.read(buf.filled().len() - before);
+        self.turn.count_read(buf.filled().len() - before);
         Poll::Ready(Ok(()))
     }
 }
@@ -113,7 +113,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TurnSocket<S> {
         context: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write(context, buf).map_ok(|bytes| self.turn.wrote(bytes))
+        let written = ready!(Pin::new(&mut self.socket).poll_write(context, buf))?;
+        self.turn.count_written(written);
+        Poll::Ready(Ok(written))
     }
 
     fn poll_write_vectored(
@@ -121,8 +123,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TurnSocket<S> {
         context: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.socket).poll_write_vectored(context, bufs);
-        written.map_ok(|bytes| self.turn.wrote(bytes))
+        let written = ready!(Pin::new(&mut self.socket).poll_write_vectored(context, bufs))?;
+        self.turn.count_written(written);
+        Poll::Ready(Ok(written))
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -19,23 +19,28 @@ pub(super) struct Growth {
 
 impl Growth {
     pub(super) fn new(limits: &Limits) -> Self {
-        let (window_bytes, is_allowed) = (limits.stream_window_bytes, limits.may_grow_window);
         Self {
             began: Instant::now(),
-            window_bytes,
+            window_bytes: limits.stream_window_bytes,
             max_bytes: limits.stream_window_max_bytes,
             received_bytes: 0,
-            is_allowed,
+            is_allowed: limits.may_grow_window,
         }
     }
 
     /// Counts received bytes. Returns the final window once the client has sent enough to need it.
     pub(super) fn decide(&mut self, bytes: usize, acknowledged_at: Option<Instant>) -> Option<u32> {
         self.received_bytes = self.received_bytes.saturating_add(bytes);
+
+        // A stream can send one window per round trip. The window never shrinks.
         let round_trip = acknowledged_at?.duration_since(self.began);
         let wanted = u32::try_from(round_trip.as_micros() * BYTES_PER_MICROSECOND);
         let wanted = wanted.unwrap_or(u32::MAX).min(self.max_bytes).max(self.window_bytes);
-        let is_needed = self.received_bytes >= self.window_bytes as usize;
-        (is_needed && (self.is_allowed)(wanted)).then_some(wanted)
+
+        // A client that has sent less than one window in total was never slowed down by it.
+        if self.received_bytes < self.window_bytes as usize {
+            return None;
+        }
+        (self.is_allowed)(wanted).then_some(wanted)
     }
 }
