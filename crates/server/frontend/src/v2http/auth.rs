@@ -67,18 +67,19 @@ impl<'a> AuthPath<'a> {
         if path == "/enable" {
             return Some(Self::Enable);
         }
+
         let mut elements = path.strip_prefix('/')?.split('/');
-        let (kind, name) = (elements.next()?, elements.next().unwrap_or_default());
-        let (all, one): (Self, fn(&'a str) -> Self) = match kind {
-            "users" => (Self::Users, Self::User),
-            "roles" => (Self::Roles, Self::Role),
-            _ => return None,
-        };
-        Some(match (name, elements.next()) {
-            ("", _) => all,
-            (name, None | Some("")) => one(name),
-            (_, Some(_)) => Self::TooDeep,
-        })
+        let kind = elements.next()?;
+        let name = elements.next().unwrap_or_default();
+        let is_too_deep = elements.next().is_some_and(|element| !element.is_empty());
+        match (kind, name) {
+            ("users", "") => Some(Self::Users),
+            ("roles", "") => Some(Self::Roles),
+            ("users" | "roles", _) if is_too_deep => Some(Self::TooDeep),
+            ("users", _) => Some(Self::User(name)),
+            ("roles", _) => Some(Self::Role(name)),
+            _ => None,
+        }
     }
 
     fn methods(self) -> &'static str {
@@ -108,18 +109,24 @@ where
     if !target.methods().split(',').any(|allowed| allowed == method.as_str()) {
         return reply::method_not_allowed(Some(target.methods()));
     }
+
+    // Anybody may ask whether auth is enabled.
     let is_open = target == AuthPath::Enable && *method == Method::GET;
     if !is_open && let Err(refusal) = check_root(member, auth, parts).await {
         return refusal;
     }
-    let is_body_read =
+
+    // A change that needs no body still waits for it, so that an aborted request changes nothing.
+    let is_body_used =
         *method == Method::PUT && matches!(target, AuthPath::User(_) | AuthPath::Role(_));
-    if *method != Method::GET
-        && !is_body_read
-        && let Err(error) = form::discard_body(&mut body).await
-    {
-        return error.into_reply();
+    if *method != Method::GET && !is_body_used {
+        let discarded = form::discard_body(&mut body).await;
+        if let Err(error) = discarded {
+            return error.into_reply();
+        }
     }
+
+    // After the check of the method, only `/enable` reaches the other arms of PUT and DELETE.
     let outcome = match (method, target) {
         (&Method::PUT, AuthPath::User(name)) => users::put(member, auth, parts, name, body).await,
         (&Method::PUT, AuthPath::Role(name)) => roles::put(member, auth, parts, name, body).await,
@@ -133,6 +140,7 @@ where
         (_, AuthPath::Role(name)) => roles::get(member, name).await,
         (_, AuthPath::Enable | AuthPath::TooDeep) => Ok(switch::get(member)),
     };
+
     let mut reply = outcome.unwrap_or_else(AuthRequestError::into_reply);
     set_cluster_id(reply.headers_mut(), member.cluster_id());
     reply

@@ -36,60 +36,86 @@ impl<'a> Counted<'a> {
     /// Returns `None` if nothing records the request.
     #[inline]
     pub(crate) fn begin(api: &'a Api, author: Author<'a>, parts: &Parts) -> Option<Box<Self>> {
-        (api.load.is_on() || api.audit().is_some()).then(|| {
-            let length = parts.headers.get(header::CONTENT_LENGTH);
-            let body_bytes = length.and_then(|it| it.to_str().ok()?.parse().ok()).unwrap_or(0);
-            let (method, uri) = (format!("v2 {}", parts.method), parts.uri.clone());
-            Box::new(Self {
-                api,
-                author,
-                method,
-                is_read: parts.method.is_safe(),
-                uri,
-                body_bytes,
-                reply: None,
-                subjects: Subjects::default(),
-            })
-        })
+        if !api.load.is_on() && api.audit().is_none() {
+            return None;
+        }
+
+        let length = parts.headers.get(header::CONTENT_LENGTH);
+        let body_bytes = length.and_then(|length| length.to_str().ok()?.parse().ok());
+        Some(Box::new(Self {
+            api,
+            author,
+            method: format!("v2 {}", parts.method),
+            is_read: parts.method.is_safe(),
+            uri: parts.uri.clone(),
+            body_bytes: body_bytes.unwrap_or(0),
+            reply: None,
+            subjects: Subjects::default(),
+        }))
     }
 
+    /// Records the response. A request that is dropped before this call counts as having none.
     pub(crate) fn responded(&mut self, reply: &Response<impl Body>) {
         self.subjects = reply.extensions().get().cloned().unwrap_or_default();
-        let estimate = reply.extensions().get().map(|EstimatedBytes(bytes)| *bytes);
-        self.reply = Some((reply.status(), estimate.unwrap_or(reply.body().size_hint().lower())));
+
+        let bytes = match reply.extensions().get() {
+            Some(EstimatedBytes(bytes)) => *bytes,
+            None => reply.body().size_hint().lower(),
+        };
+        self.reply = Some((reply.status(), bytes));
+    }
+
+    fn status(&self) -> Option<StatusCode> {
+        self.reply.map(|(status, _)| status)
+    }
+
+    fn count_traffic(&self) {
+        // The name comes from the request, and its password may be wrong.
+        let is_refused =
+            self.status() == Some(StatusCode::UNAUTHORIZED) && !self.author.is_certificate;
+
+        // The readers of these counts are authorized by v3 alone, so they must not see the keys
+        // that v2 auth protects.
+        let key = match self.uri.path().strip_prefix("/v2/keys") {
+            Some(key) if !self.api.handle().is_v2_auth_on() => key,
+            _ => "",
+        };
+
+        let target_bytes = self.uri.path_and_query().map_or(0, |target| target.as_str().len());
+        self.api.load.count(&Traffic {
+            user: if is_refused { "" } else { self.author.name },
+            address: self.author.address,
+            method: &self.method,
+            key: key.as_bytes(),
+            requests: 1,
+            received_bytes: u64::from(self.body_bytes) + target_bytes as u64,
+            sent_bytes: self.reply.map_or(0, |(_, bytes)| bytes),
+        });
+    }
+
+    fn record_in_audit_log(&self) {
+        let Some(audit) = self.api.audit() else { return };
+        let error = match self.status() {
+            None => Some(NO_RESPONSE.to_owned()),
+            Some(status) if status.is_success() => None,
+            Some(status) => Some(status.to_string()),
+        };
+
+        // Only the path is recorded, because the query may contain a key's value.
+        let keys = vec![(Bytes::copy_from_slice(self.uri.path().as_bytes()), Bytes::new())];
+        audit.record(&Audited {
+            author: self.author,
+            method: &self.method,
+            subjects: &Subjects { keys, ..self.subjects.clone() },
+            error: error.as_deref(),
+            is_read: self.is_read,
+        });
     }
 }
 
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
-        let (status, path) = (self.reply.map(|(status, _)| status), self.uri.path());
-        // The name comes from the request, and its password may be wrong.
-        let is_refused = status == Some(StatusCode::UNAUTHORIZED) && !self.author.is_certificate;
-        let target = self.uri.path_and_query().map_or(0, |target| target.as_str().len());
-        // The readers of these counts are authorized by v3 alone.
-        let key = path.strip_prefix("/v2/keys").filter(|_| !self.api.handle().is_v2_auth_on());
-        self.api.load.count(&Traffic {
-            user: if is_refused { "" } else { self.author.name },
-            address: self.author.address,
-            method: &self.method,
-            key: key.unwrap_or_default().as_bytes(),
-            requests: 1,
-            received_bytes: u64::from(self.body_bytes) + target as u64,
-            sent_bytes: self.reply.map_or(0, |(_, bytes)| bytes),
-        });
-        if let Some(audit) = self.api.audit() {
-            let error = status.map_or(Some(NO_RESPONSE.to_owned()), |it| {
-                (!it.is_success()).then(|| it.to_string())
-            });
-            // The query may contain a key's value.
-            let keys = vec![(Bytes::copy_from_slice(path.as_bytes()), Bytes::new())];
-            audit.record(&Audited {
-                author: self.author,
-                method: &self.method,
-                subjects: &Subjects { keys, ..self.subjects.clone() },
-                error: error.as_deref(),
-                is_read: self.is_read,
-            });
-        }
+        self.count_traffic();
+        self.record_in_audit_log();
     }
 }

@@ -12,6 +12,7 @@ use httpserver::reply::{self, Reply};
 use types::limits::{
     REQUEST_SMALL_BYTES, V2_BODY_IDLE_SECONDS, V2_BODY_SECONDS, V2_FORM_MAX_BYTES,
 };
+use types::{V2Code, V2Error};
 
 use crate::http::{form, media_type};
 use crate::upload::Upload;
@@ -50,9 +51,9 @@ impl Form {
     /// the request's share of the memory.
     ///
     /// # Errors
-    /// Go's error message for a form that cannot be parsed. An error in the body takes precedence
-    /// over an error in the query.
-    pub(super) async fn read<B>(parts: &Parts, body: B) -> Result<(Self, Bytes), String>
+    /// Fails if the body cannot be read, or with Go's message if the form cannot be parsed. An
+    /// error in the body takes precedence over an error in the query.
+    pub(super) async fn read<B>(parts: &Parts, body: B) -> Result<(Self, Bytes), V2Error>
     where
         B: Body<Data = Bytes> + Unpin + Send,
     {
@@ -64,33 +65,44 @@ impl Form {
             }
             _ => Bytes::new(),
         };
-        Ok((Self::parse(&body, parts.uri.query().unwrap_or_default())?, body))
+
+        let query = parts.uri.query().unwrap_or_default();
+        let form = Self::parse(&body, query).map_err(invalid_form)?;
+        Ok((form, body))
     }
 
     /// Parses a form body and a query.
     ///
     /// # Errors
-    /// The same errors as [`Form::read`].
+    /// Go's error message for a form that cannot be parsed.
     pub(crate) fn parse(body: &[u8], query: &str) -> Result<Self, String> {
         let mut form = Self::default();
-        form::each(body, |name, value| form.take(&name, value))?;
-        form::each(query.as_bytes(), |name, value| form.take(&name, value))?;
+        form::each(body, |name, value| form.add(&name, value))?;
+        form::each(query.as_bytes(), |name, value| form.add(&name, value))?;
         Ok(form)
     }
 
-    fn take(&mut self, name: &str, value: String) {
+    /// Keeps a parameter, unless it is unknown or already has a value.
+    fn add(&mut self, name: &str, value: String) {
         if let Some(known) = NAMES.into_iter().find(|known| *known == name) {
             self.0.entry(known).or_insert(value);
         }
     }
 }
 
-async fn read_body<B>(parts: &Parts, body: B) -> Result<Bytes, String>
+fn invalid_form(cause: impl Into<String>) -> V2Error {
+    V2Error::new(V2Code::InvalidForm, cause, 0)
+}
+
+/// Reads a form body. As in Go, a body of another media type has no parameters.
+async fn read_body<B>(parts: &Parts, body: B) -> Result<Bytes, V2Error>
 where
     B: Body<Data = Bytes> + Unpin + Send,
 {
     let content_type = parts.headers.get(header::CONTENT_TYPE);
-    if !media_type::is_form(content_type.map_or(b"", |value| value.as_bytes()))? {
+    let is_form = media_type::is_form(content_type.map_or(b"", |value| value.as_bytes()))
+        .map_err(invalid_form)?;
+    if !is_form {
         discard_body(body).await?;
         return Ok(Bytes::new());
     }
@@ -123,9 +135,15 @@ impl BodyError {
     }
 }
 
-impl From<BodyError> for String {
+/// The error of a request for keys.
+impl From<BodyError> for V2Error {
     fn from(error: BodyError) -> Self {
-        error.to_string()
+        let code = match error {
+            // The request is not at fault, so the client may send it again.
+            BodyError::Busy => V2Code::RaftInternal,
+            BodyError::TooLarge | BodyError::Silent | BodyError::Broken => V2Code::InvalidForm,
+        };
+        Self::new(code, error.to_string(), 0)
     }
 }
 
@@ -152,19 +170,25 @@ where
     if body.is_end_stream() {
         return Ok(());
     }
+
     let idle = Duration::from_secs(V2_BODY_IDLE_SECONDS);
-    let passed = async {
+    let discard = async {
         let mut left = V2_FORM_MAX_BYTES;
         loop {
-            let frame = tokio::time::timeout(idle, body.frame()).await;
-            let Some(frame) = frame.map_err(|_| BodyError::Silent)? else { return Ok(()) };
-            let frame = frame.map_err(|_| BodyError::Broken)?;
+            let frame = match tokio::time::timeout(idle, body.frame()).await {
+                Ok(Some(Ok(frame))) => frame,
+                Ok(None) => return Ok(()),
+                Ok(Some(Err(_))) => return Err(BodyError::Broken),
+                Err(_elapsed) => return Err(BodyError::Silent),
+            };
             let size = frame.data_ref().map_or(0, Bytes::len);
             left = left.checked_sub(size).ok_or(BodyError::TooLarge)?;
         }
     };
-    let passed = tokio::time::timeout(Duration::from_secs(V2_BODY_SECONDS), passed).await;
-    passed.map_err(|_| BodyError::Silent)?
+
+    // A body that trickles in is never idle for long, so the total time is limited too.
+    let discarded = tokio::time::timeout(Duration::from_secs(V2_BODY_SECONDS), discard).await;
+    discarded.map_err(|_| BodyError::Silent)?
 }
 
 /// Reads a request body. Fails if nothing arrives for the duration `idle`.
@@ -175,38 +199,49 @@ where
     // The length of the body as announced by the client, or the size limit if the client announced
     // none.
     let largest = usize::try_from(body.size_hint().upper().unwrap_or_default()).unwrap_or(0);
-    let (mut upload, mut deadline) = (Upload::default(), None);
+    let mut upload = Upload::default();
+    // A body for which memory is reserved must arrive in time, because other requests wait for that
+    // memory.
+    let mut deadline: Option<Instant> = None;
     // Most bodies arrive in one chunk, which can be used without copying it.
     let mut first = Bytes::new();
     let mut all = BytesMut::new();
+
     loop {
-        // A body for which memory is reserved must arrive in time, because other requests wait for
-        // that memory.
-        let left = deadline.map(|at: Instant| at.saturating_duration_since(Instant::now()));
-        let frame = tokio::time::timeout(left.map_or(idle, |left| left.min(idle)), body.frame());
-        match frame.await.map_err(|_| BodyError::Silent)? {
-            None if all.is_empty() => return Ok(upload.finish(first)),
-            None => return Ok(upload.finish(all.freeze())),
-            Some(Ok(frame)) => {
-                let Ok(data) = frame.into_data() else { continue };
-                let size = first.len() + all.len() + data.len();
-                upload.received(data.len());
-                if size > REQUEST_SMALL_BYTES && deadline.is_none() {
-                    upload.reserve(largest).await.map_err(|_| BodyError::Busy)?;
-                    deadline = Some(Instant::now() + Duration::from_secs(V2_BODY_SECONDS));
-                    // One allocation: a buffer that grows by doubling would exceed the reservation.
-                    all.reserve(largest.saturating_sub(all.len()));
-                }
-                if first.is_empty() && all.is_empty() {
-                    first = data;
-                } else {
-                    all.extend([std::mem::take(&mut first), data]);
-                }
+        let timeout = match deadline {
+            Some(deadline) => deadline.saturating_duration_since(Instant::now()).min(idle),
+            None => idle,
+        };
+        let frame = match tokio::time::timeout(timeout, body.frame()).await {
+            Ok(Some(Ok(frame))) => frame,
+            Ok(None) => break,
+            Ok(Some(Err(error))) if error.is::<LengthLimitError>() => {
+                return Err(BodyError::TooLarge);
             }
-            Some(Err(error)) if error.is::<LengthLimitError>() => return Err(BodyError::TooLarge),
-            Some(Err(_)) => return Err(BodyError::Broken),
+            Ok(Some(Err(_))) => return Err(BodyError::Broken),
+            Err(_elapsed) => return Err(BodyError::Silent),
+        };
+        let Ok(data) = frame.into_data() else { continue };
+        upload.received(data.len());
+
+        // Once the body turns out to be large, wait for the memory that all of it may need.
+        let size = first.len() + all.len() + data.len();
+        if size > REQUEST_SMALL_BYTES && deadline.is_none() {
+            upload.reserve(largest).await.map_err(|_| BodyError::Busy)?;
+            deadline = Some(Instant::now() + Duration::from_secs(V2_BODY_SECONDS));
+            // One allocation: a buffer that grows by doubling would exceed the reservation.
+            all.reserve(largest.saturating_sub(all.len()));
+        }
+
+        if first.is_empty() && all.is_empty() {
+            first = data;
+        } else {
+            all.extend([std::mem::take(&mut first), data]);
         }
     }
+
+    let whole = if all.is_empty() { first } else { all.freeze() };
+    Ok(upload.finish(whole))
 }
 
 #[cfg(test)]

@@ -80,32 +80,36 @@ where
         return reply::method_not_allowed(Some(METHODS)).into();
     };
     let began = Instant::now();
+
+    // A large body holds the memory that is reserved for the request, so keep it until the end.
     let form = Form::read(parts, body).await;
-    let _memory = form
-        .as_ref()
-        .ok()
-        .filter(|(_, body)| body.len() > limits::REQUEST_SMALL_BYTES)
-        .map(|(_, body)| body.clone());
-    let parsed = form
-        .map_err(form_error)
-        .and_then(|(form, _)| request::parse(&parts.method, key, &form, now_unix_ns()));
+    let _memory = match &form {
+        Ok((_, body)) if body.len() > limits::REQUEST_SMALL_BYTES => Some(body.clone()),
+        _ => None,
+    };
+    let parsed =
+        form.and_then(|(form, _)| request::parse(&parts.method, key, &form, now_unix_ns()));
+
     let allowed = match parsed {
         // The permission checks are boxed, so that the futures of requests stay small while auth is
         // disabled.
         Ok(parsed) if auth::is_any_auth_on(member, parts) => {
-            let (writes, recursive) = (operation == Operation::Write, parsed.request.recursive);
-            let access = KeyAccess { key, writes, recursive };
+            let writes = operation == Operation::Write;
+            let access = KeyAccess { key, writes, recursive: parsed.request.recursive };
             let check = auth::check_key(member, &context.v2_auth, parts, access);
             Box::pin(check).await.map(|()| parsed)
         }
         parsed => parsed,
     };
+
     let mut reply = match allowed {
         Ok(parsed) => {
             let recursive = parsed.request.recursive;
             let mut response =
                 carry_out(member, &context.metrics, (parts, author), operation, parsed, began)
                     .await;
+
+            // `entrance` needs the key to check the permission again while a watch is open.
             if let V2Response::Streamed(reply) = &mut response {
                 reply.extensions_mut().insert(Watched { key: key.to_owned(), recursive });
             }
@@ -117,12 +121,7 @@ where
     reply
 }
 
-fn form_error(cause: String) -> V2Error {
-    let is_overload = cause == EtcdError::RequestTooManyRequests.text();
-    V2Error::new(if is_overload { V2Code::RaftInternal } else { V2Code::InvalidForm }, cause, 0)
-}
-
-/// Executes a request that is valid and permitted.
+/// Executes a request that is valid and permitted, counts it in the metrics and builds its reply.
 async fn carry_out(
     member: &impl Member,
     metrics: &Metrics,
@@ -135,10 +134,12 @@ async fn carry_out(
     if !parsed.request.wait {
         metrics.v2_received(method);
     }
+
     match execute(member, operation, &mut parsed.request, author).await {
         Ok(Outcome::Event(event)) => {
             metrics.v2_succeeded(method, began.elapsed());
-            if is_store(event.action) && parsed.no_value_on_success {
+
+            if stores_value(event.action) && parsed.no_value_on_success {
                 return event_reply(member, &event, json::action_body(&event)).into();
             }
             if operation == Operation::Write && event.text_bytes() > limits::RESPONSE_SMALL_BYTES {
@@ -166,7 +167,9 @@ async fn carry_out(
 
 /// The result of a successful request for a key.
 enum Outcome {
+    /// A result that is encoded at once.
     Event(Box<Event>),
+    /// A large read with its reserved memory. It is encoded while the client reads it.
     Large(Box<Event>, Grant),
     Watch(V2Watch, Option<Grant>),
 }
@@ -190,6 +193,7 @@ impl Operation {
     }
 }
 
+/// Executes a request. It may take the contents out of `request`, to avoid copying them.
 async fn execute(
     member: &impl Member,
     operation: Operation,
@@ -201,13 +205,18 @@ async fn execute(
             let event = write(member, std::mem::take(request), author).await?;
             return Ok(Outcome::Event(Box::new(event)));
         }
+        // A quorum read needs no log entry. It only waits until this member is up to date.
         Operation::Get if request.quorum => member.linearize().await?,
         Operation::Get if request.wait => return Box::pin(watch(member, request)).await,
         Operation::Get | Operation::Head => {}
     }
+
     if let Some(event) = member.v2_get_small(&request.path, request.recursive).await? {
         return Ok(Outcome::Event(Box::new(event)));
     }
+
+    // A large result must wait for memory. Only the reply to GET is streamed, because the reply to
+    // HEAD must announce the exact length.
     let large = member.v2_get_large(std::mem::take(&mut request.path), request.recursive);
     Ok(match Box::pin(large).await? {
         (event, Some(memory)) if operation == Operation::Get => {
@@ -217,10 +226,14 @@ async fn execute(
     })
 }
 
+/// Registers a watcher. Fails at once if the client has no memory left for watches.
 async fn watch(member: &impl Member, request: &V2Request) -> Result<Outcome, KeysError> {
     let cost = limits::WATCH_STREAM_COST_BYTES + request.path.len();
-    let memory =
-        Client::current().map(|it| it.acquire_now(Resource::WatchMemory, cost)).transpose()?;
+    let memory = match Client::current() {
+        Some(client) => Some(client.acquire_now(Resource::WatchMemory, cost)?),
+        None => None,
+    };
+
     let watch = Watch {
         key: request.path.clone(),
         recursive: request.recursive,
@@ -248,11 +261,12 @@ pub(super) async fn write(
             "v2 writes need a cluster version of at most 3.5.0, this cluster is at {version}"
         )));
     }
+
     Ok(member.propose_v2(request, author).await??)
 }
 
 /// Whether `noValueOnSuccess` applies to this action.
-fn is_store(action: Action) -> bool {
+fn stores_value(action: Action) -> bool {
     match action {
         Action::Set | Action::Create | Action::Update | Action::CompareAndSwap => true,
         Action::Get | Action::Delete | Action::CompareAndDelete | Action::Expire => false,
@@ -283,16 +297,20 @@ fn event_reply(member: &impl Member, event: &Event, body: impl Into<Bytes>) -> R
     reply
 }
 
+/// Creates the reply to a large read. Each chunk is encoded only when the connection asks for it.
 fn large_reply(member: &impl Member, event: Event, memory: Grant) -> Response<ReplyBody> {
-    let (index, bytes, memory) =
-        (event.index, json::estimated_bytes(&event.node), memory.into_transfer());
+    let index = event.index;
+    let bytes = json::estimated_bytes(&event.node);
+    let memory = memory.into_transfer();
+
     let chunks = json::Chunks::new(event.node, now_unix_ns(), limits::RESPONSE_CHUNK_BYTES);
-    let chunks = stream::iter(chunks).map(move |chunk| Ok(memory.attach_encoded(chunk))).then(
-        async |chunk| {
-            tokio::task::yield_now().await;
-            chunk
-        },
-    );
+    let chunks = stream::iter(chunks).map(move |chunk| Ok(memory.attach_encoded(chunk)));
+    // A fast client would keep the thread busy with encoding, so let other tasks run in between.
+    let chunks = chunks.then(async |chunk| {
+        tokio::task::yield_now().await;
+        chunk
+    });
+
     let mut reply = streamed_reply(member, index, ReplyBody::Chunks(chunks.boxed()));
     reply.extensions_mut().insert(EstimatedBytes(bytes as u64));
     reply
@@ -306,6 +324,7 @@ fn streamed_reply(member: &impl Member, index: u64, body: ReplyBody) -> Response
     reply
 }
 
+/// Adds the headers with the `index` of the v2 store, and with raft's commit index and term.
 fn set_position(member: &impl Member, headers: &mut HeaderMap, index: u64) {
     let position = member.position();
     set_number(headers, ETCD_INDEX, index);

@@ -55,6 +55,7 @@ pub(super) fn machines(member: &impl Member, method: &Method) -> Reply {
     if !matches!(*method, Method::GET | Method::HEAD) {
         return reply::method_not_allowed(Some("GET,HEAD"));
     }
+
     let mut urls: Vec<String> =
         member.members().into_iter().flat_map(|member| member.client_urls).collect();
     urls.sort_unstable();
@@ -66,6 +67,7 @@ pub(super) async fn leader_url(member: &impl Member, method: &Method) -> Reply {
     if !matches!(*method, Method::GET | Method::HEAD) {
         return reply::not_found();
     }
+
     if let Some(leader) = find_leader(member) {
         let url = leader.peer_urls.into_iter().next().unwrap_or_default();
         return reply::text(StatusCode::OK, url);
@@ -92,15 +94,15 @@ where
 {
     let urls = peer_urls::from_request(parts, body).await?;
     check_root(member, auth, parts).await?;
+
     let added = member.add_member(&urls).await.map_err(|error| match error {
         EtcdError::MemberExist => conflict(MembershipError::IdExists),
         EtcdError::PeerURLExist => conflict(MembershipError::PeerUrlExists),
         _ => internal("add", error),
     })?;
-    Ok(with_subjects(
-        reply::json(StatusCode::CREATED, member_body(&added)),
-        subjects(added.id, urls),
-    ))
+
+    let reply = reply::json(StatusCode::CREATED, member_body(&added));
+    Ok(with_subjects(reply, subjects(added.id, urls)))
 }
 
 async fn update<M, B>(
@@ -117,6 +119,7 @@ where
     let id = rows::parse_id(id.as_bytes()).ok_or_else(|| no_such_member(id))?;
     let urls = peer_urls::from_request(parts, body).await?;
     check_root(member, auth, parts).await?;
+
     let updated = member.update_member(id, &urls).await;
     updated.map_err(|error| match error {
         EtcdError::PeerURLExist => conflict(MembershipError::PeerUrlExists),
@@ -139,6 +142,7 @@ where
 {
     let id = rows::parse_id(id.as_bytes()).ok_or_else(|| no_such_member(id))?;
     form::discard_body(body).await.map_err(BodyError::into_reply)?;
+
     member.remove_member(id).await.map_err(|error| match error {
         EtcdError::MemberNotFound if member.is_removed(id) => {
             reply::message(StatusCode::GONE, &format!("Member permanently removed: {id}"))

@@ -75,6 +75,7 @@ impl V2Response {
     }
 }
 
+/// Passes a request to the handler of the resource that its path names.
 async fn route<M, B>(
     member: &M,
     context: &HttpContext,
@@ -89,9 +90,11 @@ where
         Preflight::Route(path) => path,
         Preflight::Done(reply) => return reply.into(),
     };
-    // The futures for all resources except keys are boxed. The future of a request is copied
-    // several times and is as large as its largest variant.
-    let reply = match Resource::of(&path).filter(|_| context.v2_enabled) {
+    let resource = if context.v2_enabled { Resource::of(&path) } else { None };
+
+    // The future of a request is copied several times, and is as large as its largest branch. So
+    // the large futures for members and auth are boxed.
+    let reply = match resource {
         Some(Resource::Keys(key)) => {
             keys::respond(member, context, (parts, author), key, body).await
         }
@@ -147,17 +150,19 @@ enum Resource<'a> {
 impl<'a> Resource<'a> {
     fn of(path: &'a str) -> Option<Self> {
         let rest = path.strip_prefix("/v2")?;
-        let below = |name: &str| {
+        // A name must be a whole element of the path: `/keysx` is not under `/keys`.
+        let under = |name: &str| {
             let rest = rest.strip_prefix(name)?;
             (rest.is_empty() || rest.starts_with('/')).then_some(rest)
         };
-        if let Some(key) = below("/keys") {
+
+        if let Some(key) = under("/keys") {
             return Some(Self::Keys(key));
         }
-        if let Some(name) = below("/members") {
+        if let Some(name) = under("/members") {
             return Some(Self::Members(name.strip_prefix('/').unwrap_or(name)));
         }
-        if let Some(auth_path) = below("/auth") {
+        if let Some(auth_path) = under("/auth") {
             return auth::AuthPath::of(auth_path).map(Self::Auth);
         }
         if let Some(name) = rest.strip_prefix("/stats/") {

@@ -26,32 +26,39 @@ pub(super) async fn from_request<B>(parts: &Parts, body: B) -> Result<Vec<String
 where
     B: Body<Data = Bytes> + Unpin + Send,
 {
-    let content_type = parts.headers.get(header::CONTENT_TYPE);
-    let content_type = String::from_utf8_lossy(content_type.map_or(b"", |value| value.as_bytes()));
-    // As in etcd, the media type is compared case-sensitively only if no parameters follow it.
-    let kind = match content_type.split_once(';') {
-        Some((kind, _)) => kind.to_lowercase().trim().to_owned(),
-        None => content_type.into_owned(),
-    };
-    if kind != "application/json" {
-        let text = format!("Bad Content-Type {kind}, accept application/json");
-        return Err(reply::message(StatusCode::UNSUPPORTED_MEDIA_TYPE, &text));
+    let media_type = media_type(parts);
+    if media_type != "application/json" {
+        let message = format!("Bad Content-Type {media_type}, accept application/json");
+        return Err(reply::message(StatusCode::UNSUPPORTED_MEDIA_TYPE, &message));
     }
+
     let body = read_whole(body, V2_JSON_MAX_BYTES).await.map_err(BodyError::into_reply)?;
-    from_json(&body).map_err(|text| reply::message(StatusCode::BAD_REQUEST, &text))
+    from_json(&body).map_err(|message| reply::message(StatusCode::BAD_REQUEST, &message))
 }
 
+/// Returns the content type without its parameters. As in etcd, it is converted to lower case only
+/// if it has parameters.
+fn media_type(parts: &Parts) -> String {
+    let content_type = parts.headers.get(header::CONTENT_TYPE);
+    let content_type = String::from_utf8_lossy(content_type.map_or(b"", |value| value.as_bytes()));
+    match content_type.split_once(';') {
+        Some((media_type, _)) => media_type.to_lowercase().trim().to_owned(),
+        None => content_type.into_owned(),
+    }
+}
+
+/// Returns the validated and sorted peer URLs of a JSON body, or etcd's error message.
 pub(crate) fn from_json(body: &[u8]) -> Result<Vec<String>, String> {
-    let texts = texts(read::parse(body)?)?;
+    let unchecked = url_strings(read::parse(body)?)?;
     let mut urls =
-        EndpointUrl::check_peer_urls(&texts, false).map_err(|error| error.to_string())?;
+        EndpointUrl::check_peer_urls(&unchecked, false).map_err(|error| error.to_string())?;
     urls.sort_unstable();
     Ok(urls)
 }
 
 /// Extracts the URLs as Go's JSON decoder does: the name `peerURLs` matches in any case, its last
 /// occurrence counts, and `null` means an empty list.
-fn texts(value: Value) -> Result<Vec<String>, String> {
+fn url_strings(value: Value) -> Result<Vec<String>, String> {
     let fields = match value {
         Value::Object(fields) => fields,
         Value::Null => Vec::new(),
@@ -62,26 +69,31 @@ fn texts(value: Value) -> Result<Vec<String>, String> {
             ));
         }
     };
-    let mismatch = |value: &Value, wanted: &str| {
-        let kind = value.kind();
-        format!("json: cannot unmarshal {kind} into Go struct field .{NAME} of type {wanted}")
-    };
-    let mut texts = Vec::new();
+
+    // An earlier occurrence is overwritten, but a wrong type in it is still an error.
+    let mut urls = Vec::new();
     for (_, value) in fields.into_iter().filter(|(name, _)| name.eq_ignore_ascii_case(NAME)) {
-        texts = match value {
+        urls = match value {
             Value::Null => Vec::new(),
-            Value::List(values) => values
-                .into_iter()
-                .map(|value| match value {
-                    Value::Text(text) => Ok(text),
-                    Value::Null => Ok(String::new()),
-                    other => Err(mismatch(&other, "string")),
-                })
-                .collect::<Result<_, _>>()?,
+            Value::List(values) => values.into_iter().map(url_string).collect::<Result<_, _>>()?,
             other => return Err(mismatch(&other, "[]string")),
         };
     }
-    Ok(texts)
+    Ok(urls)
+}
+
+fn url_string(value: Value) -> Result<String, String> {
+    match value {
+        Value::Text(url) => Ok(url),
+        Value::Null => Ok(String::new()),
+        other => Err(mismatch(&other, "string")),
+    }
+}
+
+/// Go's error message for a value in `peerURLs` that does not have the type `wanted`.
+fn mismatch(value: &Value, wanted: &str) -> String {
+    let kind = value.kind();
+    format!("json: cannot unmarshal {kind} into Go struct field .{NAME} of type {wanted}")
 }
 
 #[cfg(test)]

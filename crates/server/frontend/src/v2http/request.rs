@@ -31,6 +31,7 @@ pub(crate) fn parse(
     form: &Form,
     now_unix_ns: i64,
 ) -> Result<KeysRequest, V2Error> {
+    // A client sees only the first error, so the checks must keep etcd's order.
     let prev_index = index(form, "prevIndex")?;
     let since = index(form, "waitIndex")?;
     let recursive = flag(form, "recursive")?;
@@ -43,16 +44,20 @@ pub(crate) fn parse(
         let cause = "\"wait\" can only be used with GET requests";
         return Err(invalid(V2Code::InvalidField, cause));
     }
+
+    // In a `V2Request`, an empty `prev_value` means that nothing is compared.
     let prev_value = form.value("prevValue").unwrap_or_default();
     if form.value("prevValue") == Some("") {
         return Err(invalid(V2Code::PrevValueRequired, "\"prevValue\" cannot be empty"));
     }
+
     let no_value_on_success = flag(form, "noValueOnSuccess")?;
     let ttl = ttl(form)?;
     let prev_exist = tri_state(form, "prevExist")?;
     let refresh = tri_state(form, "refresh")?;
     let value = form.value("value").unwrap_or_default();
     check_refresh(refresh, value, ttl)?;
+
     let request = V2Request {
         method: method.as_str().to_owned(),
         path: path::into_clean(format!("{}{key}", path::KEYS)),
@@ -74,6 +79,7 @@ pub(crate) fn parse(
     Ok(KeysRequest { request, no_value_on_success })
 }
 
+/// A refresh only renews the TTL of a key, so it needs a TTL and must have no value.
 fn check_refresh(refresh: Option<bool>, value: &str, ttl: Option<u64>) -> Result<(), V2Error> {
     if refresh != Some(true) {
         return Ok(());
@@ -87,16 +93,21 @@ fn check_refresh(refresh: Option<bool>, value: &str, ttl: Option<u64>) -> Result
     Ok(())
 }
 
+/// Parses an index parameter whose default is 0.
 fn index(form: &Form, name: &str) -> Result<u64, V2Error> {
-    form.value(name).map_or(Ok(0), |text| {
-        decimal(text).map_err(|_| invalid_value(V2Code::IndexNotNumber, name))
-    })
+    let Some(text) = form.value(name) else { return Ok(0) };
+    decimal(text).map_err(|_| invalid_value(V2Code::IndexNotNumber, name))
 }
 
+/// Parses the TTL in seconds. An empty parameter counts as absent.
 fn ttl(form: &Form) -> Result<Option<u64>, V2Error> {
-    let given = form.value("ttl").filter(|text| !text.is_empty());
-    let parsed = given.map(decimal).transpose();
-    parsed.map_err(|_| invalid_value(V2Code::TtlNotNumber, "ttl"))
+    match form.value("ttl") {
+        None | Some("") => Ok(None),
+        Some(text) => {
+            let ttl = decimal(text).map_err(|_| invalid_value(V2Code::TtlNotNumber, "ttl"))?;
+            Ok(Some(ttl))
+        }
+    }
 }
 
 /// Returns the time at which a key with this TTL in seconds expires. Times that do not fit into
@@ -108,9 +119,8 @@ fn expiration(now_unix_ns: i64, ttl: u64) -> i64 {
 
 /// Parses a boolean parameter whose default is false.
 fn flag(form: &Form, name: &str) -> Result<bool, V2Error> {
-    form.value(name).map_or(Ok(false), |text| {
-        boolean(text).ok_or_else(|| invalid_value(V2Code::InvalidField, name))
-    })
+    let Some(text) = form.value(name) else { return Ok(false) };
+    boolean(text).ok_or_else(|| invalid_value(V2Code::InvalidField, name))
 }
 
 /// Parses a boolean parameter that may be absent. In etcd's error message for such a parameter, its
@@ -123,7 +133,9 @@ fn tri_state(form: &Form, name: &str) -> Result<Option<bool>, V2Error> {
 
 /// Parses a number like Go's `strconv.ParseUint`, which accepts no plus sign, unlike Rust's parser.
 fn decimal(text: &str) -> Result<u64, ParseIntError> {
-    text.strip_prefix('+').map_or(text, |_| "").parse()
+    // A `ParseIntError` has no constructor, but an empty string yields one.
+    let digits = if text.starts_with('+') { "" } else { text };
+    digits.parse()
 }
 
 /// Parses a boolean like Go's `strconv.ParseBool`.

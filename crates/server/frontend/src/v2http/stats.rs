@@ -73,6 +73,7 @@ pub(super) async fn respond(member: &impl Member, method: &Method, stats: Stats)
     if *method != Method::GET {
         return reply::method_not_allowed(Some("GET"));
     }
+
     let body = match stats {
         Stats::Own => own_body(&member.own_stats()),
         Stats::Leader if member.leader() != Some(member.local()) => {
@@ -91,22 +92,26 @@ fn own_body(stats: &OwnStats) -> String {
     let id = stats.id.to_string();
     // As in etcd, a candidate still reports the last known leader and the state that goes with it.
     let state = if stats.leader == Some(stats.id) { "StateLeader" } else { "StateFollower" };
+
     let mut body = String::new();
     let mut object = Object::open(&mut body);
     object.string("name", &stats.name);
     object.string("id", &id);
     object.string("state", state);
-    object.string("startTime", &moment(stats.started));
+    object.string("startTime", &timestamp(stats.started));
+
     let mut leader = Object::open(object.key("leaderInfo"));
     let leader_id = stats.leader.map(|id| id.to_string()).unwrap_or_default();
     leader.string("leader", &leader_id);
     leader.string("uptime", &go_duration(stats.leader_uptime));
-    leader.string("startTime", &moment(stats.leader_since));
+    leader.string("startTime", &timestamp(stats.leader_since));
     leader.finish();
+
     let received = ["recvAppendRequestCnt", "recvPkgRate", "recvBandwidthRate"];
     push_appends(&mut object, received, &stats.received);
     let sent = ["sendAppendRequestCnt", "sendPkgRate", "sendBandwidthRate"];
     push_appends(&mut object, sent, &stats.sent);
+
     object.finish();
     body
 }
@@ -124,6 +129,7 @@ fn leader_body(leader: NodeId, followers: &[FollowerStats]) -> String {
     let mut body = String::new();
     let mut object = Object::open(&mut body);
     object.string("leader", &leader.to_string());
+
     // Go's JSON encoder sorts the followers by their IDs as strings.
     let mut named: Vec<_> = followers.iter().map(|stats| (stats.id.to_string(), stats)).collect();
     named.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -132,12 +138,14 @@ fn leader_body(leader: NodeId, followers: &[FollowerStats]) -> String {
         push_follower(list.entry(&id), stats);
     }
     list.finish();
+
     object.finish();
     body
 }
 
 fn push_follower(out: &mut String, stats: &FollowerStats) {
     let mut object = Object::open(out);
+
     let mut latency = Object::open(object.key("latency"));
     latency.float("current", stats.latency.current);
     latency.float("average", stats.latency.average);
@@ -145,14 +153,16 @@ fn push_follower(out: &mut String, stats: &FollowerStats) {
     latency.float("minimum", stats.latency.minimum);
     latency.float("maximum", stats.latency.maximum);
     latency.finish();
+
     let mut counts = Object::open(object.key("counts"));
     counts.number("fail", stats.failed);
     counts.number("success", stats.sent);
     counts.finish();
+
     object.finish();
 }
 
-fn moment(at: SystemTime) -> String {
+fn timestamp(at: SystemTime) -> String {
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
     time::format(i64::try_from(since.as_nanos()).unwrap_or(i64::MAX))
 }
@@ -169,21 +179,24 @@ fn go_duration(duration: Duration) -> String {
         1_000_000..1_000_000_000 => return small(1_000_000, 6, "ms"),
         _ => {}
     }
-    let seconds = duration.as_secs();
-    let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
-    let last = decimal(nanos % 60_000_000_000, 1_000_000_000, 9);
+
+    // Leading units are omitted while they are 0.
+    let hours = duration.as_secs() / 3600;
+    let minutes = duration.as_secs() / 60 % 60;
+    let seconds = decimal(nanos % 60_000_000_000, 1_000_000_000, 9);
     match (hours, minutes) {
-        (0, 0) => format!("{last}s"),
-        (0, _) => format!("{minutes}m{last}s"),
-        _ => format!("{hours}h{minutes}m{last}s"),
+        (0, 0) => format!("{seconds}s"),
+        (0, _) => format!("{minutes}m{seconds}s"),
+        _ => format!("{hours}h{minutes}m{seconds}s"),
     }
 }
 
 /// Converts nanoseconds to another unit, and formats the number without trailing zeros in the
 /// fraction.
 fn decimal(nanos: u128, unit: u32, digits: usize) -> String {
-    let (whole, rest) = (nanos / u128::from(unit), nanos % u128::from(unit));
-    let text = format!("{whole}.{rest:0digits$}");
+    let whole = nanos / u128::from(unit);
+    let fraction = nanos % u128::from(unit);
+    let text = format!("{whole}.{fraction:0digits$}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 

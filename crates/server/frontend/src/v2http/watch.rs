@@ -36,7 +36,7 @@ type Check = Box<dyn Fn() -> BoxFuture<'static, bool> + Send>;
 struct Source {
     events: V2Events,
     bodies: EventBodies,
-    guard: Option<(watch::Receiver<()>, Check)>,
+    guard: Option<Guard>,
 }
 
 /// The next line of a watch's response, or `None` at its end.
@@ -59,15 +59,20 @@ impl Source {
         Some((self.bodies)(delivery).await.ok_or(WatchAbortedError))
     }
 
+    /// Waits for the next event. Returns [`V2Next::Cut`] if the client loses its permission first.
     async fn next_event(&mut self) -> V2Next {
-        let Some((changes, check)) = &mut self.guard else { return self.events.next().await };
+        let Some(guard) = &mut self.guard else { return self.events.next().await };
+
         let mut next = std::pin::pin!(self.events.next());
         loop {
+            // If an event and a change of auth are both ready, either branch may win. So the branch
+            // of the event looks for a change too.
             let (next, has_changed) = tokio::select! {
-                next = &mut next => (Some(next), changes.borrow_and_update().has_changed()),
-                Ok(()) = changes.changed() => (None, true),
+                next = &mut next => (Some(next), guard.changes.borrow_and_update().has_changed()),
+                Ok(()) = guard.changes.changed() => (None, true),
             };
-            if has_changed && !is_permitted_soon(changes, check).await {
+
+            if has_changed && !guard.is_permitted_soon().await {
                 return V2Next::Cut;
             }
             if let Some(next) = next {
@@ -77,15 +82,25 @@ impl Source {
     }
 }
 
-/// Whether `check` passes now, or after a change within [`api::ACCESS_GRACE`].
-async fn is_permitted_soon(changes: &mut watch::Receiver<()>, check: &mut Check) -> bool {
-    let deadline = tokio::time::Instant::now() + api::ACCESS_GRACE;
-    while !check().await {
-        if !matches!(tokio::time::timeout_at(deadline, changes.changed()).await, Ok(Ok(()))) {
-            return false;
+/// Checks the permission of a watch again when auth changes.
+struct Guard {
+    changes: watch::Receiver<()>,
+    check: Check,
+}
+
+impl Guard {
+    /// Whether the check passes now, or after a change within [`api::ACCESS_GRACE`].
+    async fn is_permitted_soon(&mut self) -> bool {
+        let deadline = tokio::time::Instant::now() + api::ACCESS_GRACE;
+        while !(self.check)().await {
+            match tokio::time::timeout_at(deadline, self.changes.changed()).await {
+                Ok(Ok(())) => {}
+                Ok(Err(_closed)) => return false,
+                Err(_elapsed) => return false,
+            }
         }
+        true
     }
-    true
 }
 
 /// The events of a v2 watch, each as one line of JSON.
@@ -99,6 +114,8 @@ pub struct WatchBody {
 
 enum State {
     Idle(Box<Source>),
+    /// A body cannot hold a future that borrows from the body. So the future owns the source, and
+    /// returns it with the next line.
     Waiting(BoxFuture<'static, (Line, Box<Source>)>),
     Over,
 }
@@ -127,7 +144,7 @@ impl WatchBody {
         let State::Idle(source) = &mut self.state else { unreachable!("the watch has begun") };
         // There may have been a change since the request was checked.
         changes.mark_changed();
-        source.guard = Some((changes, check));
+        source.guard = Some(Guard { changes, check });
     }
 
     /// Ready if the client has disconnected. Must be called while there is no event to send.
@@ -147,6 +164,7 @@ impl Body for WatchBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, WatchAbortedError>>> {
+        // Start to wait for the next line, unless an earlier poll has done so.
         self.state = match std::mem::replace(&mut self.state, State::Over) {
             State::Idle(mut source) => {
                 State::Waiting(Box::pin(async move { (source.next_line().await, source) }))
@@ -154,7 +172,9 @@ impl Body for WatchBody {
             state => state,
         };
         let State::Waiting(next) = &mut self.state else { return Poll::Ready(None) };
+
         let Poll::Ready((line, source)) = next.as_mut().poll(context) else {
+            // hyper would notice a disconnect only at its next write, which may never come.
             ready!(self.poll_client(context));
             self.state = State::Over;
             return Poll::Ready(None);

@@ -39,7 +39,7 @@ pub(in crate::v2http) async fn check_key(
     access: KeyAccess<'_>,
 ) -> Result<(), V2Error> {
     let refuse = |code, cause: String| Err(V2Error::new(code, cause, 0));
-    let allowed = match caller(member, auth, parts).await {
+    let allowed = match identify(member, auth, parts).await {
         Ok(Caller::User(user)) => allows(member, user.roles().collect(), access).await,
         // A guest may list a whole directory tree if the role of guests allows reading the top
         // directory.
@@ -53,6 +53,7 @@ pub(in crate::v2http) async fn check_key(
             return refuse(V2Code::RaftInternal, text.to_owned());
         }
     };
+
     if allowed {
         return Ok(());
     }
@@ -75,47 +76,53 @@ pub(super) async fn require_root(
     auth: &Auth,
     parts: &Parts,
 ) -> Result<(), AuthRequestError> {
-    match caller(member, auth, parts).await? {
+    match identify(member, auth, parts).await? {
         Caller::Unrestricted => Ok(()),
         Caller::User(user) if user.is_root() => Ok(()),
         Caller::User(_) | Caller::Guest | Caller::Nobody => Err(AuthError::Unauthorized.into()),
     }
 }
 
+/// Whether any of these roles permits the access.
 async fn allows(member: &impl Member, roles: Vec<&str>, access: KeyAccess<'_>) -> bool {
-    // A role that does not exist or cannot be read permits nothing.
     for name in roles {
-        if v2_users::role(member, name).await.ok().flatten().is_some_and(|role| role.allows(access))
-        {
+        // A role that does not exist or cannot be read permits nothing.
+        let Ok(Some(role)) = v2_users::role(member, name).await else { continue };
+        if role.allows(access) {
             return true;
         }
     }
     false
 }
 
-async fn caller(member: &impl Member, auth: &Auth, parts: &Parts) -> Result<Caller, Busy> {
-    // The entrance has made this check, but before the body arrived or the watch began to wait.
-    let verdict = match parts.extensions.get::<V2Admission>() {
+/// Finds out who sends a request. Fails if too many password checks are waiting.
+async fn identify(member: &impl Member, auth: &Auth, parts: &Parts) -> Result<Caller, Busy> {
+    // v3 auth comes first. `entrance` has made this check too, but before the body arrived or the
+    // watch began to wait.
+    let is_v3_root = match parts.extensions.get::<V2Admission>() {
         Some(admission) => Box::pin(admission.clone().check()).await,
         None => Ok(false),
     };
-    match verdict {
-        Ok(false) if member.is_v2_auth_on() => {}
-        Ok(_) => return Ok(Caller::Unrestricted),
-        Err(_) => return Ok(Caller::Nobody),
+    let Ok(is_v3_root) = is_v3_root else { return Ok(Caller::Nobody) };
+    if is_v3_root || !member.is_v2_auth_on() {
+        return Ok(Caller::Unrestricted);
     }
-    let shown = parts.headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
-    let Some(shown) = shown.filter(|shown| !shown.is_empty()) else {
-        let Some(names) = parts.extensions.get::<ClientNames>() else { return Ok(Caller::Guest) };
-        let user = v2_users::by_certificate(member, &names.0).await;
+
+    // A certificate counts only if the client sends no other credentials.
+    let authorization = parts.headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
+    let Some(authorization) = authorization.filter(|value| !value.is_empty()) else {
+        let Some(ClientNames(names)) = parts.extensions.get() else { return Ok(Caller::Guest) };
+        let user = v2_users::by_certificate(member, names).await;
         return Ok(user.map_or(Caller::Guest, Caller::User));
     };
-    let Some((name, password)) = credentials::parse(shown) else {
+
+    let Some((name, password)) = credentials::parse(authorization) else {
         tracing::warn!("a v2 client sent malformed credentials");
         return Ok(Caller::Nobody);
     };
     let name = path::text(name);
-    let client = parts.extensions.get::<ClientAddress>().map(|client| client.0);
+
+    let client = parts.extensions.get::<ClientAddress>().map(|ClientAddress(address)| *address);
     let user = v2_users::by_password(member, &auth.passwords, client, &name, password).await?;
     if user.is_none() {
         tracing::warn!(user = name, "a v2 client sent a wrong password or an unknown user name");

@@ -20,7 +20,7 @@ pub(super) enum AuthRequestError {
     /// it.
     Internal(String),
     /// An internal error whose text the client sees, because the client can solve the problem.
-    Told(String),
+    Explained(String),
     /// The request body is larger than the limit.
     TooLarge,
     /// Too many credentials or request bodies from this client are waiting.
@@ -40,7 +40,7 @@ impl AuthRequestError {
                 tracing::warn!(cause, "a request about v2 users or roles failed");
                 internal("Internal Server Error")
             }
-            Self::Told(text) => internal(&text),
+            Self::Explained(text) => internal(&text),
             Self::TooLarge => {
                 reply::message(StatusCode::PAYLOAD_TOO_LARGE, "request body too large")
             }
@@ -90,7 +90,7 @@ impl From<keys::KeysError> for AuthRequestError {
         match failure {
             keys::KeysError::Keys(error) => Self::Store(error),
             keys::KeysError::Cluster(error) => error.into(),
-            keys::KeysError::TooNew(text) => Self::Told(text),
+            keys::KeysError::TooNew(text) => Self::Explained(text),
         }
     }
 }

@@ -15,12 +15,14 @@ use crate::http::member::Member;
 
 /// Lists all roles, including `root`.
 pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, AuthRequestError> {
+    // The role `root` is built in, and has no file in the store.
     let mut roles = vec![Role::root()];
     for content in v2_users::contents(member, ROLES).await? {
         roles.push(Role::parse(&content)?);
     }
     check_query(parts)?;
     roles.sort_by(|a, b| a.name.cmp(&b.name));
+
     let mut body = String::new();
     let mut object = gojson::Object::open(&mut body);
     gojson::push_list(object.key("roles"), &roles, |out, role| role.push_json(out));
@@ -49,6 +51,7 @@ where
     let request = Role::parse_request(&read_text(member, auth, parts, body).await?, name)?;
     let change = write(member, auth, &request).await?;
     tracing::info!(role = name, is_new = change.is_new, "wrote a v2 role");
+
     let status = if change.is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok(json_line(status, change.role.to_json()))
 }
@@ -77,6 +80,7 @@ pub(super) async fn delete(
     if name == ROOT {
         return Err(AuthError::RootRole.into());
     }
+
     let path = entry(ROLES, name).ok_or(AuthError::InvalidPath)?;
     let missing = AuthError::NoRoleToDelete(name.to_owned());
     writes::delete(member, auth, &path, missing).await?;

@@ -21,6 +21,7 @@ pub(super) fn get(member: &impl Member) -> Reply {
 /// Enables auth. Clients without credentials may still do everything until the role for guests is
 /// changed.
 pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, AuthRequestError> {
+    // The checks read the local store, which may lack a change made through another member.
     member.linearize().await?;
     if member.is_v2_auth_on() {
         return Err(AuthError::AlreadyEnabled.into());
@@ -28,6 +29,7 @@ pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, A
     if v2_users::user(member, ROOT).await?.is_none() {
         return Err(AuthError::NoRootUser.into());
     }
+
     if v2_users::role(member, GUEST).await?.is_none() {
         match roles::write(member, auth, &Role::guest()).await {
             // Another client may have created the role for guests in the meantime.
@@ -35,6 +37,7 @@ pub(super) async fn enable(member: &impl Member, auth: &Auth) -> Result<Reply, A
             Err(failure) => return Err(failure),
         }
     }
+
     writes::switch(member, auth, true).await?;
     tracing::info!("enabled v2 auth");
     Ok(done())
@@ -46,6 +49,7 @@ pub(super) async fn disable(member: &impl Member, auth: &Auth) -> Result<Reply, 
     if !member.is_v2_auth_on() {
         return Err(AuthError::AlreadyDisabled.into());
     }
+
     writes::switch(member, auth, false).await?;
     tracing::info!("disabled v2 auth");
     Ok(done())

@@ -17,16 +17,19 @@ use crate::v2http::counted::with_subjects;
 /// Lists all users. Roles that a user has but that do not exist are left out.
 pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, AuthRequestError> {
     check_query(parts)?;
+
     let mut users = Vec::new();
     for content in v2_users::contents(member, USERS).await? {
         let user = User::parse(&content)?;
         let roles = v2_users::roles(member, user.roles().collect()).await;
         users.push((user.name.clone(), roles));
     }
+
     let mut body = String::new();
     let mut object = gojson::Object::open(&mut body);
     let out = object.key("users");
     if users.is_empty() {
+        // etcd's list is a nil slice then, which Go encodes like this.
         out.push_str("null");
     } else {
         gojson::push_list(out, &users, |out, (name, roles)| push_user(out, name, roles));
@@ -45,11 +48,13 @@ pub(super) async fn get(
     let user =
         v2_users::user(member, name).await?.ok_or_else(|| AuthError::NoUser(name.to_owned()))?;
     check_query(parts)?;
+
     let mut roles = Vec::new();
     for role in user.roles() {
         let found = v2_users::role(member, role).await?;
         roles.push(found.ok_or_else(|| AuthError::NoRole(role.to_owned()))?);
     }
+
     let mut body = String::new();
     push_user(&mut body, &user.name, &roles);
     Ok(json_line(StatusCode::OK, body))
@@ -67,11 +72,14 @@ where
     B: Body<Data = Bytes> + Unpin + Send,
 {
     let request = UserRequest::parse(&read_text(member, auth, parts, body).await?, name)?;
-    let client = parts.extensions.get::<ClientAddress>().map(|client| client.0);
+
+    // bcrypt is slow, so the password is hashed once, and not in each attempt to write.
+    let client = parts.extensions.get::<ClientAddress>().map(|ClientAddress(address)| *address);
     let hash = match request.password() {
         Some(password) => Some(auth.passwords.hash(client, password.to_owned()).await?),
         None => None,
     };
+
     let path = entry(USERS, name).ok_or(AuthError::InvalidPath)?;
     let change = writes::rewrite(member, auth, &path, |old| {
         let old = old.map(User::parse).transpose()?;
@@ -80,9 +88,13 @@ where
     });
     let change = change.await?;
     tracing::info!(user = name, is_new = change.is_new, "wrote a v2 user");
-    let status = if change.is_created { StatusCode::CREATED } else { StatusCode::OK };
-    let role = Some(request.named_roles().join(",")).filter(|it| !it.is_empty()).map(Bytes::from);
+
+    // The path names only the user, so tell the audit log the roles.
+    let roles = request.named_roles().join(",");
+    let role = if roles.is_empty() { None } else { Some(Bytes::from(roles)) };
     let subjects = api::Subjects { role, ..api::Subjects::default() };
+
+    let status = if change.is_created { StatusCode::CREATED } else { StatusCode::OK };
     Ok(with_subjects(json_line(status, change.user.to_reply()), subjects))
 }
 
@@ -95,6 +107,7 @@ pub(super) async fn delete(
     if name == ROOT && member.is_v2_auth_on() {
         return Err(AuthError::RootUserNeeded.into());
     }
+
     let path = entry(USERS, name).ok_or(AuthError::InvalidPath)?;
     let missing = AuthError::NoUserToDelete(name.to_owned());
     writes::delete(member, auth, &path, missing).await?;

@@ -30,18 +30,20 @@ pub(super) async fn rewrite<T: Send>(
     decide: impl Fn(Option<&str>) -> Result<(String, T), AuthRequestError> + Send + Sync,
 ) -> Result<T, AuthRequestError> {
     for _ in 0..ATTEMPTS_MAX {
+        // `decide` may refuse the change, so it must not see an outdated file.
         member.linearize().await?;
         let old = v2_users::file(member, path).await?;
         let (content, outcome) = decide(old.as_ref().map(|file| &*file.content))?;
+
         create_directories(member, auth).await?;
-        match keys::write(member, conditional(path, content, old.as_ref()), &Author::default())
-            .await
-        {
+        let request = put_if_unchanged(path, content, old.as_ref());
+        match keys::write(member, request, &Author::default()).await {
             Ok(_) => return Ok(outcome),
-            Err(keys::KeysError::Keys(error)) if is_overtaken(error.code) => {}
+            Err(keys::KeysError::Keys(error)) if is_concurrent_change(error.code) => {}
             Err(failure) => return Err(failure.into()),
         }
     }
+
     Err(AuthRequestError::Internal(format!(
         "{path} was modified concurrently {ATTEMPTS_MAX} times"
     )))
@@ -85,6 +87,7 @@ async fn create_directories(member: &impl Member, auth: &Auth) -> Result<(), Aut
     if auth.has_directories.load(Ordering::Relaxed) {
         return Ok(());
     }
+
     for path in [SPACE, USERS, ROLES, ENABLED] {
         let new = V2Request { prev_exist: Some(false), ..request("PUT", path) };
         let new = match path {
@@ -97,11 +100,13 @@ async fn create_directories(member: &impl Member, auth: &Auth) -> Result<(), Aut
             Err(failure) => return Err(failure.into()),
         }
     }
+
     auth.has_directories.store(true, Ordering::Relaxed);
     Ok(())
 }
 
-fn conditional(path: &str, content: String, old: Option<&File>) -> V2Request {
+/// Returns a write that fails unless the file is still `old`, or still missing.
+fn put_if_unchanged(path: &str, content: String, old: Option<&File>) -> V2Request {
     V2Request {
         val: content,
         prev_exist: Some(old.is_some()),
@@ -110,7 +115,8 @@ fn conditional(path: &str, content: String, old: Option<&File>) -> V2Request {
     }
 }
 
-fn is_overtaken(code: V2Code) -> bool {
+/// Whether [`put_if_unchanged`] has failed because the file was created, deleted or modified.
+fn is_concurrent_change(code: V2Code) -> bool {
     matches!(code, V2Code::KeyExists | V2Code::KeyNotFound | V2Code::CompareFailed)
 }
 
