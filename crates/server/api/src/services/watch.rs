@@ -1,7 +1,7 @@
 //! The Watch service: one stream carries many watchers.
 //!
-//! Owns:       the task that serves a stream; which watchers allow responses to be split into
-//!             fragments.
+//! Owns:       the task that serves a stream. Each of the stream's protocols keeps its state in a
+//!             submodule.
 //! Uses:       `runtime::WatchStream`, which makes the decisions and queues the responses. This module
 //!             translates messages.
 //! Never:      has a queue of its own. While the client does not read, nothing is taken from the
@@ -10,11 +10,14 @@
 //! Invariants: responses are sent in the order in which they were queued.
 //! Source:     etcd's v3 API.
 
+mod event_memory;
 mod events;
-mod memory;
+mod fragments;
 mod outlet;
+mod permissions;
+mod responses;
+mod watcher_memory;
 
-use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -23,53 +26,50 @@ use futures_util::{Stream, TryStreamExt as _};
 use mvcc::watch::{Refusal, WatchSpec};
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use runtime::access::{Delivery, WatchChecks};
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use runtime::access::Delivery;
 use runtime::{LargeEvents, PinnedRows, WatchItem, WatchStream};
 use shares::{Client, Grant, Outcome, Rejection, Resource};
-use tokio::time::{sleep_until, timeout};
+use tokio::time::sleep_until;
 use types::error::GrpcCode;
 use types::{EtcdError, KeyRange, Revision, limits};
 
 use crate::call::Call;
 use crate::error::Error;
-use crate::grace::wait_for_access;
 use crate::messages::Batch;
+use event_memory::{EventMemory, needed_bytes};
 use events::{Encoder, Events};
-use memory::WatchMemory;
+use fragments::Fragments;
 use outlet::Outlet;
+use permissions::{Permissions, wait_for_login};
+use responses::{refusal_text, translate};
+use watcher_memory::WatcherMemory;
 
-/// The watcher ID in responses that belong to no watcher.
-const NO_WATCHER: i64 = -1;
 /// After a larger batch of responses, the next is encoded only when the transport asks for it.
 const AHEAD_MAX_BYTES: usize = 8 << 10;
-
 /// Number of requests of one stream that are served before other tasks may run. Serving this many
 /// takes some tenths of a millisecond.
 const REQUESTS_IN_A_ROW: usize = 64;
-/// The response for which memory was reserved may never come, for example after a compaction.
-const RESERVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Starts the task that serves a watch stream, and returns the stream's responses.
 pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Result<Batch, Error>> {
-    let (replies, responses) = Outlet::open();
+    let (outlet, responses) = Outlet::open();
     let progress_interval = call.api.options.watch_progress_notify_interval;
     let session = Session {
         stream: call.handle().watch_stream(),
-        replies,
-        created: VecDeque::new(),
-        fragmented: BTreeSet::new(),
-        fragment_bytes: call.api.message_max_bytes(),
+        outlet,
+        fragments: Fragments::new(call.api.message_max_bytes()),
         encoder: Encoder::default(),
-        checks: WatchChecks::new(call.parties()),
-        denied_at: None,
+        permissions: Permissions::new(&call),
         client: call.handle().client(),
-        memory: WatchMemory::default(),
-        reserved: None,
-        too_large: None,
+        watcher_memory: WatcherMemory::default(),
+        event_memory: EventMemory::default(),
         call,
     };
+
     let client = session.client.clone();
     session.stream.on_held_back(move || client.report(Resource::EventMemory, Outcome::Delayed));
+
     // Early priority lets an event share a write with the response to the request that caused it.
     executor::spawn_with(executor::Priority::Early, session.run(requests, progress_interval));
     responses
@@ -77,57 +77,60 @@ pub(crate) fn open(call: Call, requests: Requests) -> impl Stream<Item = Result<
 
 type Requests = crate::messages::Stream<WatchRequest>;
 
-/// One open watch stream.
+/// One open watch stream. It passes requests to `stream`, and the queued responses to `outlet`.
 struct Session {
     call: Call,
     stream: WatchStream,
-    replies: Outlet,
-    /// The `fragment` option of each watcher whose creation is not confirmed yet, oldest first.
-    created: VecDeque<bool>,
-    /// IDs of the watchers whose responses may be split into fragments.
-    fragmented: BTreeSet<i64>,
-    fragment_bytes: usize,
+    outlet: Outlet,
+    fragments: Fragments,
     encoder: Encoder,
-    checks: WatchChecks,
-    /// The auth revision at which the last unsuccessful wait for a permission began.
-    denied_at: Option<u64>,
+    permissions: Permissions,
+    /// The connection whose share pays for both kinds of memory.
     client: Client,
-    memory: WatchMemory,
-    /// The memory for the next large response, and when it is returned unused.
-    reserved: Option<(Grant, tokio::time::Instant)>,
-    /// The last revision whose events could not fit into memory, and the bytes that they needed.
-    too_large: Option<(Revision, usize)>,
+    watcher_memory: WatcherMemory,
+    event_memory: EventMemory,
 }
 
 impl Session {
+    /// Serves the stream until it fails, or until the transport drops it.
     async fn run(mut self, mut requests: Requests, progress_interval: Duration) {
-        let replies = self.replies.clone();
+        let outlet = self.outlet.clone();
         tokio::select! {
             error = self.serve(&mut requests, progress_interval) => {
+                // Sending the error may have to wait for a slow client, so the watchers and their
+                // memory are released first.
                 drop(self);
-                replies.send(Err(error)).await;
+                outlet.send(Err(error)).await;
             }
-            () = replies.closed() => {}
+            () = outlet.closed() => {}
         }
     }
 
+    /// The stream's event loop. Returns the error that ends the stream.
     async fn serve(&mut self, requests: &mut Requests, interval: Duration) -> Error {
+        // An interval ticks at once. The reset puts the first tick a whole interval away.
         let mut ticks = tokio::time::interval(with_jitter(interval));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         ticks.reset();
-        let (mut is_open, mut in_a_row) = (true, 0);
+
         // A stream that begins without a login stays open, and its watchers are refused, as in etcd.
         let mut auth_changes = self.call.handle().auth_changes();
         let is_logged_in = self.call.still_may(|may| may.login()).is_ok();
+
+        let mut is_client_sending = true;
+        let mut in_a_row = 0;
         loop {
-            let takes_more = is_open && in_a_row < REQUESTS_IN_A_ROW && self.stream.has_room();
-            let expiry = self.reserved.as_ref().map(|(_, expiry)| *expiry);
-            // Requests are read first, so that the responses to requests that arrived together are
-            // sent together.
+            // Requests add responses to the queue, so none is read while the queue is full.
+            let takes_more =
+                is_client_sending && in_a_row < REQUESTS_IN_A_ROW && self.stream.has_room();
+            let expiry = self.event_memory.expiry();
+
+            // Requests are read before responses are taken, so that the responses to requests that
+            // arrived together are sent together.
             tokio::select! {
                 biased;
                 Ok(()) = auth_changes.changed(), if is_logged_in => {
-                    if let Err(error) = Box::pin(self.wait_for_login()).await {
+                    if let Err(error) = Box::pin(wait_for_login(&self.call)).await {
                         return error;
                     }
                 }
@@ -140,11 +143,11 @@ impl Session {
                         }
                     }
                     // The client has closed its sending side, but still receives events.
-                    Ok(None) => is_open = false,
+                    Ok(None) => is_client_sending = false,
                     Err(error) => return error,
                 },
                 Some(()) = async { OptionFuture::from(expiry.map(sleep_until)).await } => {
-                    self.expire_reservation();
+                    self.event_memory.expire(&self.stream);
                 }
                 next = self.stream.next_within_budget(expiry.is_some()) => {
                     in_a_row = 0;
@@ -156,31 +159,9 @@ impl Session {
                         return error;
                     }
                 }
+                // Some requests have no response, so the branch above may never reset the count.
                 () = tokio::task::yield_now(), if in_a_row > 0 => in_a_row = 0,
             }
-        }
-    }
-
-    /// Pauses the stream while its credentials are invalid, and fails if they stay so. By then, a user
-    /// who was deleted and added again has its roles back, and the client's new login succeeds.
-    async fn wait_for_login(&mut self) -> Result<(), Error> {
-        let call = &self.call;
-        let verdict = wait_for_access(call.handle(), || call.still_may(|may| may.login())).await;
-        verdict.map_err(|error| Error::logged_out(error).unwrap_or_else(|| error.into()))
-    }
-
-    /// Pauses the stream while the user may not read an event of these items. It does so only once for
-    /// each change of users and roles, however many watchers that has affected.
-    async fn wait_for_permission(&mut self, items: &[WatchItem]) {
-        let (call, checks) = (&self.call, &self.checks);
-        let may_read = || {
-            items.iter().try_for_each(|item| checks.may_read(&call.checks, call.parties(), item))
-        };
-        let auth_revision = call.handle().auth_revision();
-        if self.denied_at != auth_revision
-            && wait_for_access(call.handle(), may_read).await.is_err()
-        {
-            self.denied_at = auth_revision;
         }
     }
 
@@ -202,14 +183,20 @@ impl Session {
         Ok(())
     }
 
+    /// Creates a watcher, or queues its refusal. An error ends the whole stream.
     async fn create(&mut self, request: WatchCreateRequest) -> Result<(), Error> {
+        // As in etcd, an empty key stands for the smallest key.
         let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { own(&request.key) };
+
         let verdict = self.call.authorize(|may| may.read(&key, &request.range_end)).await;
         if self.call.api.audit().is_some() {
             let request_union = Some(RequestUnion::CreateRequest(request.clone()));
             self.call.audit_request("Watch", &WatchRequest { request_union }, verdict);
         }
-        self.call.checks.user().iter().for_each(|user| self.client.set_user(&user.name));
+        if let Some(user) = self.call.checks.user() {
+            self.client.set_user(&user.name);
+        }
+
         let filters = |kind: FilterType| request.filters.contains(&kind.into());
         let spec = WatchSpec {
             no_put: filters(FilterType::Noput),
@@ -218,9 +205,13 @@ impl Session {
             prev_kv: request.prev_kv,
             progress_notify: request.progress_notify,
         };
-        self.created.push_back(request.fragment);
-        let reserved =
-            self.memory.reserve(&self.client, request.key.len() + request.range_end.len());
+
+        // Both of these match requests with responses by their order, so they must also see a
+        // request that is about to be refused.
+        self.fragments.note_request(request.fragment);
+        let range_bytes = request.key.len() + request.range_end.len();
+        let reserved = self.watcher_memory.reserve(&self.client, range_bytes);
+
         match verdict {
             Ok(()) if reserved.is_err() => self.stream.refuse(Refusal::TooMany),
             Ok(()) => self.stream.create(request.watch_id, spec, Revision(request.start_revision)),
@@ -234,22 +225,11 @@ impl Session {
     /// Waits for the memory of the next response, or ends its watcher if there can never be enough.
     async fn reserve(&mut self, response: LargeEvents) -> Result<(), Error> {
         // Wait for the transport first: stall detection sees only responses that it has taken.
-        self.replies.drained().await;
+        self.outlet.drained().await;
 
-        // Finding out that a response cannot fit may take seconds, in which the stream is silent. So
-        // the result also holds for the other watchers of that revision.
-        let needed = self.memory_for(response.id, response.bytes);
-        let outcome = match self.too_large {
-            Some((revision, bytes)) if revision == response.revision && needed >= bytes => {
-                Err(Rejection::TooLarge)
-            }
-            _ => self.client.acquire_or_explain(Resource::EventMemory, needed.into()).await,
-        };
-
-        match outcome {
-            Ok(grant) => {
-                self.reserved = Some((grant, tokio::time::Instant::now() + RESERVATION_TIMEOUT));
-            }
+        let needed = needed_bytes(&self.call.caller, &self.fragments, response.id, response.bytes);
+        match self.event_memory.reserve(&self.client, response.revision, needed).await {
+            Ok(()) => {}
             Err(Rejection::TooLarge) => {
                 tracing::warn!(
                     revision = response.revision.0,
@@ -258,7 +238,6 @@ impl Session {
                     "ended a watcher, because the events of one revision do not fit into memory; \
                      delete fewer keys at a time, or raise the memory limit"
                 );
-                self.too_large = Some((response.revision, needed));
                 self.stream.give_up(response);
             }
             Err(Rejection::Busy) => return Err(resume_later(EtcdError::RequestTooManyRequests)),
@@ -266,170 +245,125 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the memory that sending `bytes` of events to a watcher takes.
-    fn memory_for(&self, id: i64, bytes: usize) -> usize {
-        // The gateway holds a response as protobuf and as JSON, which is half as long again.
-        // Fragments are converted one at a time.
-        let is_converted_whole = self.call.caller.wants_json && !self.fragmented.contains(&id);
-        if is_converted_whole { 2 * bytes + bytes / 2 } else { bytes }
-    }
-
-    /// Releases the reserved memory, or renews the reservation while events are still being read
-    /// from the database. Without it, the queue would refuse those events each time they are read.
-    fn expire_reservation(&mut self) {
-        let needed = self.reserved.take().filter(|_| self.stream.is_catching_up());
-        let expiry = tokio::time::Instant::now() + RESERVATION_TIMEOUT;
-        self.reserved = needed.map(|(grant, _)| (grant, expiry));
-    }
-
     /// Passes the responses for these items to the connection all at once, so that one frame can
-    /// carry them.
+    /// carry them. `bytes` is their size.
     async fn reply(&mut self, items: Vec<WatchItem>, bytes: usize) -> Result<(), Error> {
         let began = Instant::now();
         let events: usize = items.iter().map(WatchItem::event_count).sum();
-        let (mut memory, mut sent) = (None, None);
-        if let Some((mut grant, _)) =
-            self.reserved.take_if(|_| bytes > limits::RESPONSE_SMALL_BYTES)
-        {
-            // A large response is always taken alone.
-            let needed = match items[..] {
-                [WatchItem::Events { id, .. }] => self.memory_for(id, bytes),
-                _ => bytes,
-            };
-            if needed != grant.amount() {
-                grant = self.client.overdraw(Resource::EventMemory, needed.into());
-            }
+
+        // A large response holds its memory until the transport has sent it and drops the grant.
+        let mut memory = None;
+        let mut sent = None;
+        if let Some(mut grant) = self.take_memory(&items, bytes) {
             sent = Some(grant.dropped());
             memory = Some(grant.into_transfer());
         }
 
-        // A large response allocates its exact size, because a buffer that has to grow is copied.
+        // A large response allocates its exact size later, because a buffer that grows is copied.
         let mut batch = Batch::with_capacity(if memory.is_some() { 0 } else { bytes });
+
+        // Compactions no longer wait for these items, which have left the queue. So the previous
+        // values that they need from the database are pinned before the first wait.
         let needs_rows = items.iter().any(|item| item.bytes_on_disk() > 0);
         let rows = needs_rows.then(|| self.call.handle().pin_rows());
-        if !self.checks.is_current(self.call.parties()) {
-            Box::pin(self.wait_for_permission(&items)).await;
+        if self.permissions.may_have_changed(&self.call) {
+            Box::pin(self.permissions.wait_until_readable(&self.call, &items)).await;
         }
+
         let mut items = items.into_iter();
         while let Some(item) = items.next() {
-            self.memory.follow(&item);
-            let Some(response) = self.encode_permitted(item, items.as_slice(), &mut batch)? else {
-                continue;
-            };
-            match rows.as_ref().filter(|_| response.events.bytes_on_disk() > 0) {
-                Some(rows) => {
-                    batch.append(Box::pin(encode_from_disk(rows, &self.client, response)).await?)
+            self.watcher_memory.follow(&item);
+            let response = self.translate_if_permitted(item, items.as_slice(), &mut batch)?;
+            let Some(response) = response else { continue };
+            match &rows {
+                Some(rows) if response.events.bytes_on_disk() > 0 => {
+                    batch.append(Box::pin(encode_from_disk(rows, &self.client, response)).await?);
                 }
-                None => self.encoder.push(&mut batch, &response)?,
+                _ => self.encoder.push(&mut batch, &response)?,
             }
         }
         drop(rows);
         batch.memory = memory;
 
         let is_long = batch.encoded_len() > AHEAD_MAX_BYTES;
-        self.replies.send(Ok(batch)).await;
-        // Further events stay in the queue, where they are shared and can be taken back.
+        self.outlet.send(Ok(batch)).await;
+
+        // Do not encode far ahead of a slow client. While further events stay in the queue, they
+        // are shared with other streams and can be taken back.
         if let Some(sent) = sent {
             sent.await;
-        } else if self.reserved.is_some() {
-            if Box::pin(timeout(RESERVATION_TIMEOUT, self.replies.drained())).await.is_err() {
-                self.reserved = None;
-            }
+        } else if self.event_memory.is_reserved() {
+            Box::pin(self.event_memory.release_if_stalled(&self.outlet)).await;
         } else if is_long {
-            self.replies.drained().await;
+            self.outlet.drained().await;
         }
-        let (stats, took) = (self.call.handle().stats(), began.elapsed());
+
+        self.record_send(events, began.elapsed());
+        Ok(())
+    }
+
+    /// Returns the reserved memory if these items are a large response.
+    #[inline]
+    fn take_memory(&mut self, items: &[WatchItem], bytes: usize) -> Option<Grant> {
+        if bytes <= limits::RESPONSE_SMALL_BYTES {
+            return None;
+        }
+        let grant = self.event_memory.take()?;
+
+        // A large response is always taken from the queue alone.
+        let needed = match *items {
+            [WatchItem::Events { id, .. }] => {
+                needed_bytes(&self.call.caller, &self.fragments, id, bytes)
+            }
+            _ => bytes,
+        };
+        if needed == grant.amount() {
+            return Some(grant);
+        }
+
+        // The response differs from the one for which the memory was reserved. Its events have left
+        // the queue, so it gets its memory without a wait.
+        Some(self.client.overdraw(Resource::EventMemory, needed.into()))
+    }
+
+    /// Like [`translate`]. If the user may no longer read one of the item's events, the watcher is
+    /// cancelled instead, and its later items get no response.
+    fn translate_if_permitted(
+        &mut self,
+        item: WatchItem,
+        later: &[WatchItem],
+        batch: &mut Batch,
+    ) -> Result<Option<Events>, Error> {
+        match self.permissions.delivery(&self.call, &item) {
+            Delivery::Send => {
+                translate(&self.call, &mut self.fragments, item, String::new(), batch)
+            }
+            Delivery::Skip => Ok(None),
+            Delivery::Revoke { id, revision, error } => {
+                // A client gives up a cancelled watcher. If it only has to log in again, the stream
+                // ends instead, so that the client reopens its watchers.
+                if let Some(logged_out) = Error::logged_out(error) {
+                    return Err(logged_out);
+                }
+
+                self.stream.revoke(id, later);
+                let canceled = WatchItem::Canceled { id, revision };
+                let cancel_reason = refusal_text(Refusal::Denied(error));
+                translate(&self.call, &mut self.fragments, canceled, cancel_reason, batch)
+            }
+        }
+    }
+
+    /// Updates the metrics for a batch with this many events.
+    #[inline]
+    fn record_send(&self, events: usize, took: Duration) {
+        let stats = self.call.handle().stats();
         if events == 0 {
             stats.watch_control_sends.observe(took);
         } else {
             stats.watch_sends.observe(took);
             stats.watch_sends_per_event.observe(took / u32::try_from(events).unwrap_or(u32::MAX));
         }
-        Ok(())
-    }
-
-    /// Records whether the responses of a watcher may be split into fragments, from its creation
-    /// until its end.
-    fn note_fragment(&mut self, response: &WatchResponse) {
-        if response.created && self.created.pop_front() == Some(true) && !response.canceled {
-            self.fragmented.insert(response.watch_id);
-        } else if response.canceled {
-            self.fragmented.remove(&response.watch_id);
-        }
-    }
-
-    /// Like [`Session::encode`]. If the user may no longer read one of the item's events, the watcher
-    /// is cancelled instead, and its later items get no response.
-    fn encode_permitted(
-        &mut self,
-        item: WatchItem,
-        later: &[WatchItem],
-        batch: &mut Batch,
-    ) -> Result<Option<Events>, Error> {
-        match self.checks.delivery(&self.call.checks, self.call.parties(), &item) {
-            Delivery::Send => self.encode(item, String::new(), batch),
-            Delivery::Skip => Ok(None),
-            Delivery::Revoke { id, revision, error } => {
-                Error::logged_out(error).map_or(Ok(()), Err)?;
-                self.stream.revoke(id, later);
-                let cancel_reason = refusal_text(Refusal::Denied(error));
-                self.encode(WatchItem::Canceled { id, revision }, cancel_reason, batch)
-            }
-        }
-    }
-
-    /// Adds the response for an item without events. One with events is returned instead, because
-    /// encoding it may need the database.
-    fn encode(
-        &mut self,
-        item: WatchItem,
-        cancel_reason: String,
-        batch: &mut Batch,
-    ) -> Result<Option<Events>, Error> {
-        let with = |revision: Revision, watch_id: i64| WatchResponse {
-            header: Some(self.call.header(revision)),
-            watch_id,
-            ..WatchResponse::default()
-        };
-        let response = match item {
-            WatchItem::Created { id, revision } => {
-                WatchResponse { created: true, ..with(revision, id) }
-            }
-            WatchItem::Refused { refusal, revision } => WatchResponse {
-                created: true,
-                canceled: true,
-                cancel_reason: refusal_text(refusal),
-                ..with(revision, NO_WATCHER)
-            },
-            WatchItem::Canceled { id, revision } => {
-                WatchResponse { canceled: true, cancel_reason, ..with(revision, id) }
-            }
-            WatchItem::Compacted { id, compact_revision } => WatchResponse {
-                canceled: true,
-                compact_revision: compact_revision.0,
-                ..with(Revision::ZERO, id)
-            },
-            // Every client knows that it must list again after a compaction. One that resumes at
-            // `compact_revision` instead gets past the revision that cannot be sent.
-            WatchItem::TooLarge { id, revision, bytes } => WatchResponse {
-                canceled: true,
-                compact_revision: revision.0 + 1,
-                cancel_reason: format!(
-                    "etcdserver: the events of revision {revision} take {} bytes, which do not \
-                     fit into the member's memory; list the keys again",
-                    self.memory_for(id, bytes)
-                ),
-                ..with(Revision::ZERO, id)
-            },
-            WatchItem::Events { id, revision, events } => {
-                let header = self.call.header(revision);
-                let fragment_bytes = self.fragmented.contains(&id).then_some(self.fragment_bytes);
-                return Ok(Some(Events { header, watch_id: id, events, fragment_bytes }));
-            }
-            WatchItem::Progress { id, revision } => with(revision, id.unwrap_or(NO_WATCHER)),
-        };
-        self.note_fragment(&response);
-        batch.push_message(&response).map(|()| None)
     }
 }
 
@@ -456,16 +390,6 @@ fn resume_later(error: EtcdError) -> Error {
 /// receive buffer in memory, and a watcher may live for years.
 fn own(bytes: &Bytes) -> Bytes {
     Bytes::copy_from_slice(bytes)
-}
-
-fn refusal_text(refusal: Refusal) -> String {
-    match refusal {
-        Refusal::EmptyRange => types::error::WATCH_EMPTY_RANGE.to_owned(),
-        Refusal::DuplicateId => types::error::WATCH_DUPLICATE_ID.to_owned(),
-        Refusal::NegativeStart => EtcdError::Compacted.to_string(),
-        Refusal::TooMany => EtcdError::RequestTooManyRequests.to_string(),
-        Refusal::Denied(error) => format!("rpc error: code = {:?} desc = {error}", error.code()),
-    }
 }
 
 /// Adds up to a tenth to the interval between progress notifications, so that streams opened

@@ -21,6 +21,7 @@ const SHARED_MAX_BYTES: usize = 512 << 10;
 /// one revision; the watcher's ID; and the events, which are encoded once for all their watchers.
 #[derive(Default)]
 pub(super) struct Encoder {
+    /// The header of the last response, which `encoded_header` is the encoding of.
     header: Option<ResponseHeader>,
     encoded_header: Vec<u8>,
 }
@@ -52,18 +53,24 @@ impl Encoder {
             WatchResponse { header, ..WatchResponse::default() }
                 .encode_raw(&mut self.encoded_header);
         }
+
+        // Only the first watcher that sends these events runs the closure.
         let encoded = events.encoded(|events| {
             let mut out = Vec::with_capacity(events.iter().map(field_len).sum());
             encode_events(events, &NoHistory, &mut out).expect(IN_MEMORY);
             out
         });
 
+        // Protobuf omits a field whose value is 0.
         let id = (watch_id != 0).then_some(&watch_id);
         let id_len = id.map_or(0, |id| prost::encoding::int64::encoded_len(WATCH_ID_FIELD, id));
         let encoded_len = self.encoded_header.len() + id_len + encoded.len();
+
+        // Each fragment has only some of the events, so it cannot use the shared encoding.
         if fragment_bytes.is_some_and(|max| encoded_len >= max) {
             return response.push_unshared(batch, &NoHistory).expect(IN_MEMORY);
         }
+
         batch.push_shared(encoded_len, encoded, |out| {
             out.extend_from_slice(&self.encoded_header);
             if let Some(id) = id {
@@ -82,8 +89,10 @@ impl Events {
         batch: &mut Batch,
         history: &dyn History,
     ) -> std::result::Result<Result<()>, HistoryError> {
-        let (header, watch_id) = (Some(self.header), self.watch_id);
+        let header = Some(self.header);
+        let watch_id = self.watch_id;
         let head = |fragment| WatchResponse { header, watch_id, fragment, ..Default::default() };
+
         let events_len: usize = self.events.iter().map(field_len).sum();
         let parts = match self.fragment_bytes {
             Some(bytes_max) if head(false).encoded_len() + events_len >= bytes_max => {
@@ -92,11 +101,14 @@ impl Events {
             _ => vec![&self.events[..]],
         };
 
-        // A buffer that has to grow is copied.
+        // Reserve all room at once, because a buffer that has to grow is copied.
         batch.reserve(parts.len() * (PREFIX_BYTES + head(true).encoded_len()) + events_len);
+
         for (number, part) in (1..).zip(&parts) {
+            // The flag `fragment` tells the client that more fragments follow.
+            let has_more = number < parts.len();
             let pushed = batch.push_unmeasured(|out| {
-                head(number < parts.len()).encode_raw(out);
+                head(has_more).encode_raw(out);
                 encode_events(part, history, out)
             })?;
             if pushed.is_err() {
@@ -150,16 +162,20 @@ fn with_tag_and_length(len: usize) -> usize {
 /// Splits events into the fragments of a response, each of fewer than `bytes_max` bytes; a fragment
 /// with a single event may be larger. `head_bytes` is the size of a fragment without events.
 fn fragments(events: &[Event], head_bytes: usize, bytes_max: usize) -> Vec<&[Event]> {
-    let (mut parts, mut start, mut bytes) = (Vec::new(), 0, head_bytes);
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut bytes = head_bytes;
     for (position, event) in events.iter().enumerate() {
         // In the encoding, the tag and the length of an event take up to ten more bytes.
         let event_bytes = message_len(event) + 10;
         if position > start && bytes + event_bytes >= bytes_max {
             parts.push(&events[start..position]);
-            (start, bytes) = (position, head_bytes);
+            start = position;
+            bytes = head_bytes;
         }
         bytes += event_bytes;
     }
+
     parts.push(&events[start..]);
     parts
 }

@@ -1,4 +1,4 @@
-//! Passes the responses of a watch stream to its transport, and tells when that wants more.
+//! Passes the responses of a watch stream to its transport, and reports when it asks for more.
 
 use std::task::{Poll, ready};
 
@@ -8,21 +8,24 @@ use tokio::sync::{mpsc, oneshot};
 use crate::error::Result;
 use crate::messages::Batch;
 
-/// Once the transport is gone, all methods return at once.
+/// The sending end of a stream's responses. Once the transport is gone, all methods return at once.
 #[derive(Clone)]
 pub(super) struct Outlet(mpsc::Sender<Message>);
 
 enum Message {
     Responses(Result<Batch>),
-    /// Dropped when the transport waits for more.
+    /// The sender is dropped when the transport asks for more, which wakes [`Outlet::drained`].
     Probe(oneshot::Sender<()>),
 }
 
 impl Outlet {
     pub(super) fn open() -> (Self, impl Stream<Item = Result<Batch>>) {
-        let ((sender, mut receiver), mut probe) = (mpsc::channel(1), None);
+        let (sender, mut receiver) = mpsc::channel(1);
+        let mut probe = None;
         let responses = stream::poll_fn(move |context| {
+            // The transport has come back for more, which completes a probe from the last poll.
             drop(probe.take());
+
             match ready!(receiver.poll_recv(context)) {
                 None => Poll::Ready(None),
                 Some(Message::Responses(batch)) => Poll::Ready(Some(batch)),
@@ -48,6 +51,7 @@ impl Outlet {
         receiver.await.unwrap_or_default();
     }
 
+    /// Waits until the transport has dropped the stream.
     pub(super) async fn closed(&self) {
         self.0.closed().await;
     }
