@@ -8,8 +8,8 @@ use crate::transaction::Transaction;
 /// The outcome of a request that was abandoned before it got a response. It may have taken effect.
 pub const NO_RESPONSE: &str = "ended without an answer";
 
-/// The methods that only read keys or the cluster's state. Any other one stays in a log without reads.
-/// That includes `Snapshot`, which takes every secret at once.
+/// The methods that only read keys or the cluster's state. An audit log that omits reads still
+/// records all other methods. That includes `Snapshot`, which returns every secret at once.
 const READS: [&str; 27] = [
     "Range",
     "RangeStream",

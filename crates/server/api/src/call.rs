@@ -92,45 +92,66 @@ impl Caller {
     }
 }
 
-/// What a permission check needs: the member, the client, and the user that a password has identified.
+/// What a permission check needs to know about the member and the client.
 #[derive(Clone, Copy)]
-pub(crate) struct Parties<'a>(&'a Api, &'a Caller, Option<&'a User>);
+pub(crate) struct Parties<'a> {
+    api: &'a Api,
+    caller: &'a Caller,
+    /// The user that a password has identified.
+    by_password: Option<&'a User>,
+}
 
-impl Parties<'_> {
-    /// Returns the user whom the password, the token or the certificate identifies.
+impl<'a> Parties<'a> {
+    fn new(api: &'a Api, caller: &'a Caller, by_password: Option<&'a User>) -> Self {
+        Self { api, caller, by_password }
+    }
+
+    /// Returns the user that the password, the token or the certificate identifies. Only the first
+    /// of these that the client has counts. `revision` is the current auth revision.
     fn user(self, revision: u64) -> Result<Option<User>, EtcdError> {
-        let Self(api, caller, by_password) = self;
+        let Self { api, caller, by_password } = self;
+
+        // A verified password counts until its user is deleted or gets a new password.
         if let Some(user) = by_password {
-            let password = api.handle.password(&user.name).filter(|it| it.since <= user.revision);
-            return password
-                .map(|_| Some(User { revision, ..user.clone() }))
-                .ok_or(EtcdError::AuthFailed);
+            let stored = api.handle.password(&user.name);
+            if stored.is_none_or(|password| password.since > user.revision) {
+                return Err(EtcdError::AuthFailed);
+            }
+            return Ok(Some(User { revision, ..user.clone() }));
         }
+
         if let Some(token) = caller.token() {
-            let user = api.options.tokens.user(&api.handle, token, revision);
-            user.iter().for_each(|user| shares::Client::set_current_user(&user.name));
-            return user.map(Some).ok_or(EtcdError::InvalidAuthToken);
+            let Some(user) = api.options.tokens.user(&api.handle, token, revision) else {
+                return Err(EtcdError::InvalidAuthToken);
+            };
+            shares::Client::set_current_user(&user.name);
+            return Ok(Some(user));
         }
-        let name = caller
-            .certificate_names
-            .as_ref()
-            .filter(|_| !caller.is_relayed)
-            .and_then(|names| names.first());
+
+        // A relayed certificate is presented on behalf of somebody else.
+        if caller.is_relayed {
+            return Ok(None);
+        }
+        let name = caller.certificate_names.as_ref().and_then(|names| names.first());
         Ok(name.map(|name| User { name: name.as_str().into(), revision }))
     }
 }
 
 impl access::Context for Parties<'_> {
     fn auth_revision(self) -> Option<u64> {
-        self.0.handle.auth_revision()
+        self.api.handle.auth_revision()
     }
 
     fn identify(self, revision: u64) -> Result<Option<User>, EtcdError> {
-        Ok(self.user(revision)?.inspect(|user| Trail::note_user(&user.name)))
+        let user = self.user(revision)?;
+        if let Some(user) = &user {
+            Trail::note_user(&user.name);
+        }
+        Ok(user)
     }
 
     fn password(self, name: &str) -> Option<access::Password> {
-        self.0.handle.password(name)
+        self.api.handle.password(name)
     }
 
     fn with_authorizer(
@@ -138,15 +159,15 @@ impl access::Context for Parties<'_> {
         identity: Identity<'_>,
         check: impl FnOnce(&Authorizer<'_>) -> Verdict,
     ) -> Verdict {
-        self.0.handle.with_authorizer(identity, check)
+        self.api.handle.with_authorizer(identity, check)
     }
 
     fn has_leader(self) -> bool {
-        self.0.handle.leader().is_some()
+        self.api.handle.leader().is_some()
     }
 
     fn linearize(self) -> impl Future<Output = Verdict> + Send {
-        self.0.handle.linearize()
+        self.api.handle.linearize()
     }
 }
 
@@ -156,16 +177,20 @@ pub(crate) struct Call {
     pub(crate) caller: Caller,
     pub(crate) checks: Checks,
     pub(crate) deadline: Option<tokio::time::Instant>,
-    /// What a read has reserved for its response.
+    /// The memory that the handler has reserved for the response.
     pub(crate) memory: Option<Box<Grant>>,
     /// What the audit log will say about the call, if that is on.
     pub(crate) subjects: Option<Box<Subjects>>,
     /// The user as whom the call reads the v2 store.
     pub(crate) v2_user: Option<Box<str>>,
+    /// The user that [`Call::accept_password`] has identified.
     by_password: Option<Box<User>>,
+    /// Whether the call has proposed an entry, and so may have had an effect.
     has_proposed: bool,
 }
 
+/// A clone has the credentials, the v3 user and the deadline. The reserved memory and the audit
+/// record stay with the original.
 impl Clone for Call {
     fn clone(&self) -> Self {
         Self {
@@ -193,7 +218,7 @@ impl Call {
     }
 
     pub(crate) fn parties(&self) -> Parties<'_> {
-        Parties(&self.api, &self.caller, self.by_password.as_deref())
+        Parties::new(&self.api, &self.caller, self.by_password.as_deref())
     }
 
     pub(crate) fn handle(&self) -> &Handle {
@@ -202,7 +227,8 @@ impl Call {
 
     /// Returns the author of this call, whose user [`Call::authorize`] has identified.
     pub(crate) fn author(&self) -> Author<'_> {
-        self.caller.author(self.v2_user.as_deref().or(self.checks.user().map(|user| &*user.name)))
+        let v3_user = self.checks.user().map(|user| &*user.name);
+        self.caller.author(self.v2_user.as_deref().or(v3_user))
     }
 
     /// Returns the header of a response that refers to this revision.
@@ -231,7 +257,9 @@ impl Call {
     /// Lets a name and a password in `authorization` identify the user, as plain HTTP routes do.
     pub(crate) async fn accept_password(&mut self) -> Result<(), Error> {
         let login = self.caller.name_and_password();
-        if let Some((name, password)) = login.filter(|_| self.handle().auth_revision().is_some()) {
+        if let Some((name, password)) = login
+            && self.handle().auth_revision().is_some()
+        {
             let revision = login::verify_password(self, &name, &password).await?.revision;
             self.by_password = Some(Box::new(User { name: name.into(), revision }));
         }
@@ -240,7 +268,9 @@ impl Call {
 
     /// Tells the audit log, if that is on, which branches of a transaction have run.
     pub(crate) fn note_branches(&mut self, response: &TxnResponse) {
-        if let Some(transaction) = self.subjects.as_mut().and_then(|it| it.transaction.as_mut()) {
+        if let Some(subjects) = &mut self.subjects
+            && let Some(transaction) = &mut subjects.transaction
+        {
             transaction.complete(response);
         }
     }
@@ -253,8 +283,11 @@ impl Call {
         verdict: Verdict,
     ) {
         let Some(audit) = self.api.audit() else { return };
+
+        // The table locates subjects by field number, so the request is encoded again.
         let row = METHODS.iter().find(|row| row.name == method).expect("the method has a row");
         let subjects = &Subjects::of(row.subjects, &request.encode_to_vec().into());
+
         let error = verdict.err().map(EtcdError::text);
         let is_read = audit::is_read(method, subjects);
         audit.record(&Audited { author: self.author(), method, subjects, error, is_read });
@@ -262,12 +295,12 @@ impl Call {
 
     /// Identifies the user of a watch or keep-alive stream.
     pub(crate) async fn open_stream(&mut self) -> Verdict {
-        self.checks.open_stream(Parties(&self.api, &self.caller, None)).await
+        self.checks.open_stream(Parties::new(&self.api, &self.caller, None)).await
     }
 
     /// Checks one renewal of a keep-alive stream.
     pub(crate) async fn authorize_renewal(&mut self, lease: types::LeaseId) -> Verdict {
-        self.checks.authorize_renewal(Parties(&self.api, &self.caller, None), lease).await
+        self.checks.authorize_renewal(Parties::new(&self.api, &self.caller, None), lease).await
     }
 
     /// Identifies the user and checks a permission.
@@ -275,13 +308,14 @@ impl Call {
         &mut self,
         check: impl Fn(&Authorizer<'_>) -> Verdict,
     ) -> impl Future<Output = Verdict> {
-        self.checks.authorize(Parties(&self.api, &self.caller, self.by_password.as_deref()), check)
+        let parties = Parties::new(&self.api, &self.caller, self.by_password.as_deref());
+        self.checks.authorize(parties, check)
     }
 
     /// Repeats the check after a read if users or roles have changed meanwhile.
     pub(crate) fn reauthorize(&mut self, check: impl Fn(&Authorizer<'_>) -> Verdict) -> Verdict {
-        self.checks
-            .reauthorize(Parties(&self.api, &self.caller, self.by_password.as_deref()), check)
+        let parties = Parties::new(&self.api, &self.caller, self.by_password.as_deref());
+        self.checks.reauthorize(parties, check)
     }
 
     /// Checks the user's current permissions during a long call, whose token may have expired.
@@ -297,24 +331,29 @@ impl Call {
     ) -> Result<ProposeReply, EtcdError> {
         self.has_proposed = true;
         let mut encoded = self.encode(fill);
-        let (length, mut retries) = (encoded.len(), 0);
+        let request_bytes = encoded.len();
+
+        let mut retries = 0;
         loop {
+            // Protobuf allows fields in any order. The header and the stamp are appended, so that a
+            // retry can replace them without encoding the request again.
             let id = self.handle().next_id();
-            let user = self.checks.user().map(|user| (user.name.to_string(), user.revision));
-            let (username, auth_revision) = user.unwrap_or_default();
-            let header = RequestHeader { id: id.0, username, auth_revision };
+            let header = self.request_header(id.0);
             prost::encoding::message::encode(HEADER_FIELD, &header, &mut encoded);
             let stamp_bytes = self.handle().stamp(&mut encoded, &self.author());
+
             let data = Bytes::from(encoded);
             let outcome = self
                 .handle()
                 .propose_encoded(self.handle().client(), id, data.clone(), stamp_bytes)
                 .await;
-            // An entry with one of these errors had no effect.
-            if !matches!(outcome, Err(EtcdError::AuthOldRevision | EtcdError::UserEmpty))
-                || self.checks.is_current(self.parties())
-                || retries == RETRIES_MAX
-            {
+
+            // Apply refuses an entry if users or roles have changed, or auth was enabled, since the
+            // check. Such an entry had no effect, so it is safe to propose it again.
+            let is_outdated =
+                matches!(outcome, Err(EtcdError::AuthOldRevision | EtcdError::UserEmpty))
+                    && !self.checks.is_current(self.parties());
+            if !is_outdated || retries == RETRIES_MAX {
                 return match outcome {
                     Ok(done) if matches!(done.response, apply::Response::Unread(_)) => {
                         Box::pin(self.complete(done)).await
@@ -322,13 +361,22 @@ impl Call {
                     outcome => outcome,
                 };
             }
-            self.checks.refresh_user(Parties(
-                &self.api,
-                &self.caller,
-                self.by_password.as_deref(),
-            ))?;
-            encoded = data[..length].to_vec();
+
+            let parties = Parties::new(&self.api, &self.caller, self.by_password.as_deref());
+            self.checks.refresh_user(parties)?;
+            encoded = data[..request_bytes].to_vec();
             retries += 1;
+        }
+    }
+
+    /// Returns the header of a log entry, with which apply checks the user's permission again.
+    #[inline]
+    fn request_header(&self, id: u64) -> RequestHeader {
+        match self.checks.user() {
+            Some(user) => {
+                RequestHeader { id, username: user.name.to_string(), auth_revision: user.revision }
+            }
+            None => RequestHeader { id, ..RequestHeader::default() },
         }
     }
 
@@ -344,7 +392,8 @@ impl Call {
     pub(crate) async fn reserve_response(&mut self, bytes: usize) -> Result<Arc<Grant>, EtcdError> {
         let client = self.handle().client();
         let memory = match self.memory.take() {
-            // A rejection would tell the client that its write had no effect.
+            // The write is applied, so its response gets memory even if the pool is full. After a
+            // rejection, the client would assume that the write had no effect.
             _ if self.has_proposed => {
                 client.overdraw(Resource::ResponseMemory, Demand::to_send(bytes))
             }
@@ -359,6 +408,8 @@ impl Call {
     fn encode(&self, fill: impl FnOnce(&mut InternalRaftRequest)) -> Vec<u8> {
         let mut request = InternalRaftRequest::default();
         fill(&mut request);
+
+        // Leave room for the header and the stamp, so that appending them needs no copy.
         let name_bytes = self.checks.user().map_or(0, |user| user.name.len());
         let trailer_bytes = HEADER_MAX_BYTES + name_bytes + self.author().field_max_bytes();
         let mut encoded = Vec::with_capacity(request.encoded_len() + trailer_bytes);

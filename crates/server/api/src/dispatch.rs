@@ -16,7 +16,7 @@ use crate::audit::{self, Audit, Audited, NO_RESPONSE};
 use crate::call::{Call, Caller};
 use crate::error::{Error, Result};
 use crate::interruption::interrupted;
-use crate::messages::{Output, Requests, Responses};
+use crate::messages::{Batch, Output, Requests, Responses, Stream};
 use crate::method::{Access, Handler, Method, OnLearner};
 use crate::passwords::{self, Passwords};
 use crate::services::browse::Browsing;
@@ -77,11 +77,12 @@ pub struct PendingCall {
     call: Call,
     method: &'static Method,
     requests: Requests,
-    /// The error for the audit log.
+    /// The error for the audit log. It is [`NO_RESPONSE`] until the call has an outcome.
     error: Option<Cow<'static, str>>,
 }
 
-/// A call is recorded even if its client leaves.
+/// Writes the audit record. This happens on drop, so that a call is recorded even if its client
+/// disconnects.
 impl Drop for PendingCall {
     #[inline]
     fn drop(&mut self) {
@@ -89,14 +90,18 @@ impl Drop for PendingCall {
         let (Some(mut subjects), Some(audit)) = (call.subjects.take(), call.api.audit()) else {
             return;
         };
+
+        // These two subjects are not part of the request.
         match method.subjects {
             [Subject::Local] => subjects.member = Some(call.handle().local()),
             [Subject::Caller] => {
-                subjects.user = call.checks.user().map(|it| it.name.to_string().into())
+                subjects.user = call.checks.user().map(|user| user.name.to_string().into());
             }
             _ => {}
         }
-        let (author, error) = (call.author(), error.as_deref());
+
+        let author = call.author();
+        let error = error.as_deref();
         let is_read = audit::is_read(method.name, &subjects);
         audit.record(&Audited { author, method: method.name, subjects: &subjects, error, is_read });
     }
@@ -106,19 +111,18 @@ impl Api {
     /// Creates the services of a member.
     #[must_use]
     pub fn new(handle: Handle, options: Options) -> Arc<Self> {
-        let passwords = Passwords::new(options.bcrypt_cost);
-        let (snapshots, browsing) = (SnapshotSlots::new(), Browsing::default());
-        let (load, member_list_warning) = (Load::default(), Once::new());
         let api = Arc::new(Self {
             handle,
+            passwords: Passwords::new(options.bcrypt_cost),
             options,
-            passwords,
             root_from_file: RootFromFile::default(),
-            snapshots,
-            browsing,
-            load,
-            member_list_warning,
+            snapshots: SnapshotSlots::new(),
+            browsing: Browsing::default(),
+            load: Load::default(),
+            member_list_warning: Once::new(),
         });
+
+        // The reference is weak, because `api` owns the handle that stores the callback.
         api.handle.count_load_with(load_counter(Arc::downgrade(&api)));
         api
     }
@@ -153,7 +157,11 @@ impl Api {
         requests: Requests,
     ) -> PendingCall {
         let mut call = Call::new(Arc::clone(self), caller);
-        (call.deadline, call.subjects) = (deadline, self.audit().map(|_| Box::default()));
+        call.deadline = deadline;
+        if self.audit().is_some() {
+            call.subjects = Some(Box::default());
+        }
+
         PendingCall { call, method, requests, error: Some(NO_RESPONSE.into()) }
     }
 }
@@ -187,20 +195,26 @@ impl PendingCall {
         self.error = response.as_ref().err().map(|error| error.message.clone());
     }
 
+    /// Reads the request, runs the checks in the method's row of the table, and calls the handler.
     async fn run(&mut self) -> Result<Output> {
-        let (call, method, requests) = (&mut self.call, self.method, &mut self.requests);
-        // The request is read before the checks, so that a slow one cannot outlast its credentials,
-        // and so that a rejected one has its subjects. Its errors come after theirs.
+        let call = &mut self.call;
+        let method = self.method;
+        let requests = &mut self.requests;
+
+        // The request is read before the checks. Otherwise a slow upload could outlast the client's
+        // credentials, and the audit record of a rejected call would have no subjects.
         let request = match method.handler {
             Handler::BidiStream(_) => Ok(Bytes::new()),
-            _ => requests.first().await.map(|it| without_share_if_open_ended(method, it)),
+            _ => requests.first().await.map(|request| without_share_if_open_ended(method, request)),
         };
         if let (Some(subjects), Ok(request)) = (&mut call.subjects, &request) {
             **subjects = Subjects::of(method.subjects, request);
         }
+
         if method.on_learner == OnLearner::Refused && call.handle().is_restricted_learner() {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
+
         // etch detects a dead leader much sooner than etcd, so a member is often leaderless just
         // when that leader's clients fail over to it. Rejecting them at once would end watches that
         // survive on etcd.
@@ -210,25 +224,33 @@ impl PendingCall {
         {
             return Err(EtcdError::NoLeader.into());
         }
+
+        // A failed check takes precedence over a failure to read the request.
         check_access(call, method.access).await?;
-        let (request, access) = (request?, method.access);
-        // An open stream remembers its user. The handler rejects any other client in etcd's way.
-        let login = match (access, method.shape()) {
+        let request = request?;
+
+        // A stream identifies its user now, because it may outlive the token. If that fails, the
+        // stream is not ended here: its handler rejects the client in the way that etcd does.
+        let login = match (method.access, method.shape()) {
             (Access::Keys, Shape::BidiStream) => call.open_stream().await,
             (Access::Keys, Shape::ServerStream) => call.authorize(|may| may.login()).await,
             _ => Ok(()),
         };
-        let access = if login.is_ok() { access } else { Access::Anyone };
+        let access = if login.is_ok() { method.access } else { Access::Anyone };
+
         let batches = match method.handler {
             Handler::Unary(handler) | Handler::Waiting(handler) => {
                 note_in_trail(method, &request);
-                // A large request keeps its share of the memory for as long as it exists.
+
+                // A large request holds its share of memory only while its bytes exist, so they are
+                // kept until the handler returns. `top` needs them for any request.
                 let is_large = request.len() > limits::REQUEST_SMALL_BYTES;
                 let kept = (is_large || call.api.load.is_on()).then(|| request.clone());
                 let mut response = handler(call, request).await;
                 if let Some(request) = kept.filter(|_| call.api.load.is_on()) {
                     count_call(call, method, &request, response.as_ref().ok());
                 }
+
                 if let Ok(Output::Large(large)) = &mut response {
                     large.memory = Some(Box::pin(call.reserve_response(large.encoded_len)).await?);
                 }
@@ -241,24 +263,39 @@ impl PendingCall {
                 handler(call.clone(), request).await?
             }
             Handler::BidiStream(handler) => {
-                let sender = call.clone();
-                let counted = requests
-                    .take_all()
-                    .inspect_ok(move |it| count_messages(&sender, method, 1, it.len(), 0));
+                let counted_call = call.clone();
+                let counted = requests.take_all().inspect_ok(move |request| {
+                    count_messages(&counted_call, method, 1, request.len(), 0);
+                });
                 handler(call.clone(), counted.boxed())
             }
         };
-        let (call, receiver) = (call.clone(), call.clone());
-        let sent = Box::new(move |bytes| count_messages(&receiver, method, 0, 0, bytes));
-        // A watch stream waits a little for its user to come back; see `grace`.
-        let ends_at_logout = method.service != "etcdserverpb.Watch";
-        let interrupt =
-            async move { interrupted(&call, access, ends_at_logout, call.deadline).await };
-        Ok(Output::Many(Responses::new(batches, Box::pin(interrupt), sent)))
+        Ok(Output::Many(stream_responses(call, method, access, batches)))
     }
 }
 
-/// Copies a large request out of the request memory, which a call must not hold indefinitely.
+/// Wraps the responses of a streaming handler, so that `top` counts them and the server can end
+/// them. `access` is what the client needs for as long as the stream is open.
+fn stream_responses(
+    call: &Call,
+    method: &'static Method,
+    access: Access,
+    batches: Stream<Batch>,
+) -> Responses {
+    let counted_call = call.clone();
+    let sent = Box::new(move |bytes| count_messages(&counted_call, method, 0, 0, bytes));
+
+    // A watch stream checks the login itself, because it waits a little for its user to come back;
+    // see `grace`.
+    let ends_at_logout = method.service != "etcdserverpb.Watch";
+    let call = call.clone();
+    let interrupt = async move { interrupted(&call, access, ends_at_logout, call.deadline).await };
+
+    Responses::new(batches, Box::pin(interrupt), sent)
+}
+
+/// The bytes of a large request hold a share of the request memory, which an open-ended call must
+/// not keep indefinitely. So such a call gets a copy, which holds no share.
 #[inline]
 fn without_share_if_open_ended(method: &Method, request: Bytes) -> Bytes {
     if request.len() > limits::REQUEST_SMALL_BYTES && method.is_open_ended() {
@@ -268,9 +305,11 @@ fn without_share_if_open_ended(method: &Method, request: Bytes) -> Bytes {
 }
 
 async fn check_access(call: &mut Call, access: Access) -> Result<()> {
+    // With `Store`, only the handler knows whether v2 auth or v3 auth applies.
     if !matches!(access, Access::Anyone | Access::Store) {
         call.require_login_if_needed()?;
     }
+
     match access {
         Access::Anyone | Access::Keys | Access::Store => Ok(()),
         Access::User => Ok(call.authorize(|may| may.login()).await?),
@@ -285,6 +324,7 @@ async fn check_member_list(call: &mut Call) -> Result<()> {
     if call.api.options.is_member_list_open {
         return Ok(());
     }
+
     let verdict = call.authorize(|may| may.login()).await;
     if verdict == Err(EtcdError::UserEmpty) {
         call.api.member_list_warning.call_once(|| {

@@ -7,6 +7,7 @@ use types::{EtcdError, grpc_text};
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
+/// The errors that tell a client to log in again.
 const LOGGED_OUT: [EtcdError; 2] = [EtcdError::InvalidAuthToken, EtcdError::UserEmpty];
 
 /// Why a call failed, as its client sees it.
@@ -29,14 +30,15 @@ impl Error {
         Self::new(GrpcCode::PermissionDenied, grpc_text::NEEDS_LOGIN)
     }
 
-    /// Returns the end of a stream whose client must log in again, if `error` means that. Only this
-    /// code makes clients reopen their watches.
+    /// Returns the error that ends a stream whose client must log in again, or `None` if `error`
+    /// means something else. The code is `Unavailable`, because clients reopen their watches only
+    /// after that code.
     pub(crate) fn logged_out(error: EtcdError) -> Option<Self> {
         LOGGED_OUT.contains(&error).then(|| Self::new(GrpcCode::Unavailable, error.text()))
     }
 
     pub(crate) fn is_logged_out(&self) -> bool {
-        LOGGED_OUT.iter().any(|it| it.text() == self.message)
+        LOGGED_OUT.iter().any(|error| error.text() == self.message)
     }
 
     pub(crate) fn deadline_exceeded() -> Self {

@@ -21,7 +21,15 @@ pub(crate) async fn wait_for_access(handle: &Handle, check: impl Fn() -> Verdict
     }
 
     let mut changes = handle.auth_changes();
-    let restored = async { while check().is_err() && changes.changed().await.is_ok() {} };
-    let _is_over = Box::pin(timeout(ACCESS_GRACE, restored)).await;
+    let restored = async {
+        while check().is_err() {
+            if changes.changed().await.is_err() {
+                break;
+            }
+        }
+    };
+
+    // However the wait ends, one more check gives the verdict.
+    let _timed_out = Box::pin(timeout(ACCESS_GRACE, restored)).await;
     check()
 }

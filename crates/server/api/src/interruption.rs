@@ -31,10 +31,11 @@ async fn revoked(call: &Call, access: Access) -> Error {
     let needs_root = matches!(access, Access::Root | Access::HighestRoot);
     let mut changes = call.handle().auth_changes();
     loop {
-        if let Err(error) = call.still_may(|may| if needs_root { may.root() } else { may.login() })
-        {
+        let verdict = call.still_may(|may| if needs_root { may.root() } else { may.login() });
+        if let Err(error) = verdict {
             return Error::logged_out(error).unwrap_or_else(|| error.into());
         }
+
         if changes.changed().await.is_err() {
             return EtcdError::Stopped.into();
         }

@@ -47,7 +47,7 @@ pub struct LargeResponse {
 
 impl LargeResponse {
     pub(crate) fn new(mut response: impl Message + 'static, encoded_len: usize) -> Result<Self> {
-        let parts = (encoded_len > RESPONSE_CHUNK_BYTES).then(|| split(&mut response)).flatten();
+        let parts = if encoded_len > RESPONSE_CHUNK_BYTES { split(&mut response) } else { None };
         let parts = parts.unwrap_or_else(|| fields(response));
         Ok(Self { encoded_len, parts, prefix: Some(prefix(encoded_len)?), memory: None })
     }
@@ -57,13 +57,15 @@ impl LargeResponse {
         if let Some(prefix) = self.prefix.take() {
             return Some(Bytes::copy_from_slice(&prefix));
         }
+
         let mut chunk = Vec::new();
         while chunk.len() < CHUNK_MIN_BYTES
             && let Some(part) = self.parts.next()
         {
             match part {
+                // The first part becomes the chunk, which saves a copy.
                 Part::Fields(encoded) | Part::Items(_, encoded) if chunk.is_empty() => {
-                    chunk = encoded
+                    chunk = encoded;
                 }
                 Part::Fields(encoded) | Part::Items(_, encoded) => chunk.extend(encoded),
                 Part::Open(field, length) => {
@@ -73,9 +75,17 @@ impl LargeResponse {
                 Part::Close => {}
             }
         }
-        // The JSON gateway skips this call, because it allocates its chunks later.
-        self.memory.iter().for_each(|memory| memory.allocated());
-        (!chunk.is_empty()).then(|| self.chunk(chunk))
+
+        // This is not done in `chunk`, which the JSON gateway uses too, because the gateway
+        // allocates its chunks later.
+        if let Some(memory) = &self.memory {
+            memory.allocated();
+        }
+
+        if chunk.is_empty() {
+            return None;
+        }
+        Some(self.chunk(chunk))
     }
 
     /// Lets the transport report progress, and learn that it must reset the stream.
@@ -94,13 +104,23 @@ impl LargeResponse {
     }
 }
 
-/// Splits the responses that can have any number of values.
+/// Splits a response of one of the types that can hold any number of values, and leaves it empty.
+/// Returns `None` for all other types.
 fn split(response: &mut dyn Any) -> Option<Parts> {
-    None.or_else(|| response.downcast_mut().map(take).map(range))
-        .or_else(|| response.downcast_mut().map(take).map(delete))
-        .or_else(|| response.downcast_mut().map(take).map(txn))
+    if let Some(response) = response.downcast_mut::<RangeResponse>() {
+        return Some(range(take(response)));
+    }
+    if let Some(response) = response.downcast_mut::<DeleteRangeResponse>() {
+        return Some(delete(take(response)));
+    }
+    if let Some(response) = response.downcast_mut::<TxnResponse>() {
+        return Some(txn(take(response)));
+    }
+    None
 }
 
+/// Here and below, the numbers are those of the protobuf fields. `kvs` lies between the header and
+/// the other fields, so a range has three sections.
 fn range(mut response: RangeResponse) -> Parts {
     let head = RangeResponse { header: response.header.take(), ..RangeResponse::default() };
     Box::new(fields(head).chain(items(2, take(&mut response.kvs))).chain(fields(response)))
@@ -133,19 +153,28 @@ fn fields(whole: impl Message + 'static) -> Parts {
     Box::new(once_with(move || Part::Fields(whole.encode_to_vec())))
 }
 
+/// Encodes a repeated field in parts of about [`RESPONSE_CHUNK_BYTES`].
 fn items(field: u32, items: Vec<impl Message>) -> impl Iterator<Item = Part> {
     let mut items = items.into_iter();
     from_fn(move || {
-        let (mut count, mut bytes) = (0, 0);
+        // Measure the part first, so that its buffer never has to grow.
+        let mut count = 0;
+        let mut bytes = 0;
         while bytes < RESPONSE_CHUNK_BYTES
             && let Some(item) = items.as_slice().get(count)
         {
             count += 1;
             bytes += message::encoded_len(field, item);
         }
+        if count == 0 {
+            return None;
+        }
+
         let mut encoded = Vec::with_capacity(bytes);
-        items.by_ref().take(count).for_each(|item| message::encode(field, &item, &mut encoded));
-        (count > 0).then_some(Part::Items(field, encoded))
+        for item in items.by_ref().take(count) {
+            message::encode(field, &item, &mut encoded);
+        }
+        Some(Part::Items(field, encoded))
     })
 }
 

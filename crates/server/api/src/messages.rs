@@ -44,7 +44,10 @@ impl Requests {
     pub fn unary(
         mut requests: impl stream::Stream<Item = Result<Bytes>> + Unpin + Send + 'static,
     ) -> Self {
-        requests.next().now_or_never().map_or_else(|| Self::Many(requests.boxed()), Self::One)
+        match requests.next().now_or_never() {
+            Some(first) => Self::One(first),
+            None => Self::Many(requests.boxed()),
+        }
     }
 
     /// Waits for the first request, and drops the others. A missing request counts as empty.
@@ -76,11 +79,13 @@ pub enum Output {
 }
 
 impl Output {
+    /// Encodes a small response now. A large one is encoded while the client reads it.
     pub(crate) fn of(response: impl prost::Message + 'static) -> Result<Self> {
         let encoded_len = response.encoded_len();
         if encoded_len > limits::RESPONSE_SMALL_BYTES {
             return Ok(Self::Large(LargeResponse::new(response, encoded_len)?));
         }
+
         let mut batch = Batch::default();
         batch.push(encoded_len, |out| response.encode_raw(out))?;
         Ok(Self::One(batch))
@@ -111,7 +116,8 @@ impl Batch {
         self.framed.len() + self.tail.len()
     }
 
-    /// Returns the buffer to which the next response must be appended.
+    /// Returns the buffer to which the next response must be appended. Only the last response can
+    /// have a shared tail, so an existing tail is first copied into the buffer.
     #[inline]
     fn end(&mut self) -> &mut Vec<u8> {
         if !self.tail.is_empty() {
@@ -141,13 +147,12 @@ impl Batch {
     /// Returns the responses as gRPC sends them, in one chunk or two.
     #[must_use]
     pub fn into_framed(self) -> (Bytes, Option<Bytes>) {
-        let tail = Some(self.tail).filter(|tail| !tail.is_empty());
-        match self.memory.inspect(|memory| memory.allocated()) {
-            Some(memory) => {
-                (memory.attach_encoded(self.framed), tail.map(|tail| memory.attach_encoded(tail)))
-            }
-            None => (self.framed.into(), tail),
-        }
+        let tail = if self.tail.is_empty() { None } else { Some(self.tail) };
+        let Some(memory) = self.memory else { return (self.framed.into(), tail) };
+
+        // The chunks keep the memory reserved until the transport drops them.
+        memory.allocated();
+        (memory.attach_encoded(self.framed), tail.map(|tail| memory.attach_encoded(tail)))
     }
 
     /// Returns the protobuf encoding of each response.
@@ -170,6 +175,7 @@ impl Batch {
         let prefix = prefix(encoded_len)?;
         self.end().reserve(PREFIX_BYTES + encoded_len);
         self.framed.extend_from_slice(&prefix);
+
         let end = self.framed.len() + encoded_len;
         encode(&mut self.framed);
         debug_assert_eq!(self.framed.len(), end);
@@ -211,14 +217,16 @@ impl Batch {
         encode(&mut self.framed)?;
         self.count += 1;
 
-        let (head, message) = self.framed[start..].split_at_mut(PREFIX_BYTES);
-        Ok(prefix(message.len()).map(|prefix| head.copy_from_slice(&prefix)))
+        let (placeholder, message) = self.framed[start..].split_at_mut(PREFIX_BYTES);
+        Ok(prefix(message.len()).map(|prefix| placeholder.copy_from_slice(&prefix)))
     }
 
     pub(crate) fn push_message(&mut self, response: &impl prost::Message) -> Result<()> {
         self.push(response.encoded_len(), |out| response.encode_raw(out))
     }
 
+    /// Adds the responses of a later batch, and takes over its memory reservation. This batch must
+    /// have no reservation of its own, which would be dropped.
     pub(crate) fn append(&mut self, later: Self) {
         if self.count == 0 {
             *self = later;
@@ -245,10 +253,12 @@ impl IntoBatch for Batch {
 impl<T: prost::Message> IntoBatch for T {
     fn into_batch(self) -> Result<Batch> {
         let mut batch = Batch::default();
-        batch.push_message(&self).map(|()| batch)
+        batch.push_message(&self)?;
+        Ok(batch)
     }
 }
 
+/// Returns the gRPC prefix of an uncompressed message.
 #[inline]
 pub(crate) fn prefix(encoded_len: usize) -> Result<[u8; PREFIX_BYTES]> {
     let length = u32::try_from(encoded_len).map_err(|_| {
@@ -281,11 +291,14 @@ impl Responses {
 
     /// Returns the responses that are ready, at least one. Nothing follows an error.
     pub fn poll_batch(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Batch>>> {
+        // The interruption is polled first, so that it also ends a stream that is always ready.
         if let Some((_, interrupt)) = &mut self.open
             && let Poll::Ready(error) = interrupt.as_mut().poll(context)
         {
-            (self.open, self.error) = (None, Some(error));
+            self.close(Some(error));
         }
+
+        // A batch can hold only one memory reservation, so nothing is added after the first.
         let mut batch = Batch::default();
         while batch.framed_len() < BATCH_BYTES
             && batch.memory.is_none()
@@ -293,13 +306,24 @@ impl Responses {
         {
             match batches.poll_next_unpin(context) {
                 Poll::Ready(Some(Ok(more))) => batch.append(more),
-                Poll::Ready(end) => (self.open, self.error) = (None, end.and_then(Result::err)),
+                Poll::Ready(Some(Err(error))) => self.close(Some(error)),
+                Poll::Ready(None) => self.close(None),
                 Poll::Pending if batch.count == 0 => return Poll::Pending,
                 Poll::Pending => break,
             }
         }
         (self.sent)(batch.encoded_len());
-        Poll::Ready(if batch.count == 0 { self.error.take().map(Err) } else { Some(Ok(batch)) })
+
+        // If the call has ended after some responses, its error waits for the next poll.
+        if batch.count > 0 {
+            return Poll::Ready(Some(Ok(batch)));
+        }
+        Poll::Ready(self.error.take().map(Err))
+    }
+
+    fn close(&mut self, error: Option<Error>) {
+        self.open = None;
+        self.error = error;
     }
 }
 

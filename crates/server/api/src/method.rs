@@ -41,7 +41,7 @@ pub(crate) enum Access {
     HighestRoot,
 }
 
-/// How a learner answers a call.
+/// What a learner does with a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnLearner {
     /// The handler runs, and may still refuse the request.
@@ -51,7 +51,7 @@ pub(crate) enum OnLearner {
 
 type Unary = for<'a> fn(&'a mut Call, Bytes) -> BoxFuture<'a, Result<Output>>;
 
-/// The function that answers a call, with the decoding of its requests.
+/// The function that serves a call, with the decoding of its requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Handler {
     Unary(Unary),

@@ -72,9 +72,8 @@ fn inner_header(revision: Revision) -> ResponseHeader {
 
 /// The error for a reply whose type does not match the request, which is a server bug.
 pub(crate) fn mismatch(response: &Response) -> Error {
-    let kind = format!("{response:?}");
-    Error::new(
-        GrpcCode::Internal,
-        format!("unexpected result of apply: {}", kind.split('(').next().unwrap_or("")),
-    )
+    // Only the name of the variant is reported, without the keys and values in it.
+    let debug = format!("{response:?}");
+    let variant = debug.split('(').next().unwrap_or("");
+    Error::new(GrpcCode::Internal, format!("unexpected result of apply: {variant}"))
 }

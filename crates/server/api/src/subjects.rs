@@ -91,56 +91,67 @@ impl Subjects {
 
     fn add(&mut self, column: &[Subject], request: &Bytes) {
         // As in the decoder, the last of several values counts, and nested messages are merged.
-        let texts = |tag| values(request, tag, encoding::bytes::merge);
-        let text = |tag| -> Bytes { texts(tag).last().unwrap_or_default() };
+        // Protobuf cannot tell a zero from a missing number, so both are `None`.
+        let strings = |tag| values(request, tag, encoding::bytes::merge);
+        let string = |tag| -> Bytes { strings(tag).last().unwrap_or_default() };
         let number =
-            |tag| values(request, tag, encoding::uint64::merge).last().filter(|it| *it != 0);
+            |tag| values(request, tag, encoding::uint64::merge).last().filter(|value| *value != 0);
+
         for &subject in column {
             match subject {
+                // These are not in the request.
                 Subject::Cluster | Subject::Local | Subject::Caller => {}
                 Subject::KeyOrPrefix(tag) if number(tag + 1).is_some() => {
-                    self.keys.push(below(text(tag)))
+                    self.keys.push(prefix_range(string(tag)));
                 }
                 Subject::Key(tag) | Subject::KeyOrPrefix(tag) => {
-                    self.keys.push((text(tag), Bytes::new()))
+                    self.keys.push((string(tag), Bytes::new()));
                 }
-                Subject::Range(tag) => self.keys.push((text(tag), text(tag + 1))),
-                Subject::Prefix(tag) => self.keys.push(below(text(tag))),
+                Subject::Range(tag) => self.keys.push((string(tag), string(tag + 1))),
+                Subject::Prefix(tag) => self.keys.push(prefix_range(string(tag))),
                 Subject::Txn => {
                     let txn = TxnRequest::decode(request.clone()).unwrap_or_default();
                     self.transaction = Some(Transaction::of(&txn));
                     self.add_txn(txn);
                 }
-                Subject::User(tag) => self.user = Some(text(tag)),
-                Subject::Role(tag) => self.role = Some(text(tag)),
+                Subject::User(tag) => self.user = Some(string(tag)),
+                Subject::Role(tag) => self.role = Some(string(tag)),
                 Subject::Lease(tag) => self.lease = number(tag).map(|id| LeaseId(id.cast_signed())),
                 Subject::Member(tag) => self.member = number(tag).map(NodeId),
-                Subject::PeerUrls(tag) => self.peer_urls = texts(tag).collect(),
+                Subject::PeerUrls(tag) => self.peer_urls = strings(tag).collect(),
                 Subject::Revision(tag) => self.revision = number(tag).map(u64::cast_signed),
                 Subject::Choice(tag, name, values) => {
                     let position = usize::try_from(number(tag).unwrap_or(0)).unwrap_or(usize::MAX);
                     self.choices.push((name, values.get(position).unwrap_or(&"unknown")));
                 }
-                Subject::In(tag, inner) if texts(tag).next().is_some() => {
-                    self.add(inner, &texts(tag).flatten().collect());
+                Subject::In(tag, inner) if strings(tag).next().is_some() => {
+                    self.add(inner, &strings(tag).flatten().collect());
                 }
                 Subject::In(..) => {}
             }
-            if let (Subject::User(tag) | Subject::Role(tag), []) = (subject, &*self.keys) {
-                self.keys.push((text(tag), Bytes::new()));
+
+            // A request about a user or a role has that name as its first key.
+            if let Subject::User(tag) | Subject::Role(tag) = subject
+                && self.keys.is_empty()
+            {
+                self.keys.push((string(tag), Bytes::new()));
             }
         }
     }
 
-    /// The decoder limits the nesting depth of transactions.
+    /// Adds the keys of the comparisons and of both branches. The recursion is bounded, because the
+    /// decoder limits the nesting depth.
     fn add_txn(&mut self, txn: TxnRequest) {
-        self.keys.extend(txn.compare.into_iter().map(|it| (it.key, it.range_end)));
-        for request in txn.success.into_iter().chain(txn.failure).filter_map(|it| it.request) {
+        self.keys.extend(txn.compare.into_iter().map(|compare| (compare.key, compare.range_end)));
+
+        for request in txn.success.into_iter().chain(txn.failure).filter_map(|op| op.request) {
             match request {
                 Request::RequestRange(range) => self.keys.push((range.key, range.range_end)),
                 Request::RequestPut(put) => {
                     self.keys.push((put.key, Bytes::new()));
-                    self.lease = self.lease.or((put.lease != 0).then_some(LeaseId(put.lease)));
+                    if self.lease.is_none() && put.lease != 0 {
+                        self.lease = Some(LeaseId(put.lease));
+                    }
                 }
                 Request::RequestDeleteRange(delete) => {
                     self.keys.push((delete.key, delete.range_end))
@@ -184,7 +195,7 @@ fn first_keys(method: &Method, request: &Bytes) -> Vec<KeySubject> {
 
 type Merge<T> = fn(WireType, &mut T, &mut Bytes, DecodeContext) -> Result<(), prost::DecodeError>;
 
-/// Returns the values of one field of a message.
+/// Returns the values of one field of a message, up to the first malformed field.
 fn values<T: Default>(message: &Bytes, wanted: u32, merge: Merge<T>) -> impl Iterator<Item = T> {
     let mut rest = message.clone();
     std::iter::from_fn(move || {
@@ -192,9 +203,8 @@ fn values<T: Default>(message: &Bytes, wanted: u32, merge: Merge<T>) -> impl Ite
             let (tag, wire_type) = encoding::decode_key(&mut rest).ok()?;
             if tag == wanted {
                 let mut value = T::default();
-                return merge(wire_type, &mut value, &mut rest, DecodeContext::default())
-                    .ok()
-                    .map(|()| value);
+                merge(wire_type, &mut value, &mut rest, DecodeContext::default()).ok()?;
+                return Some(value);
             }
             encoding::skip_field(wire_type, tag, &mut rest, DecodeContext::default()).ok()?;
         }
@@ -202,7 +212,8 @@ fn values<T: Default>(message: &Bytes, wanted: u32, merge: Merge<T>) -> impl Ite
     })
 }
 
-fn below(prefix: Bytes) -> KeySubject {
+/// Returns the range of all keys with a prefix. In etcd, the range end `\0` means "no end".
+fn prefix_range(prefix: Bytes) -> KeySubject {
     let end = browse::Span::below(&prefix).until.unwrap_or_else(|| vec![0]);
     (prefix, end.into())
 }

@@ -35,10 +35,11 @@ enum Item {
 }
 
 impl Transaction {
-    /// The decoder limits the nesting depth.
+    /// Collects the operations of a request. The recursion is bounded, because the decoder limits
+    /// the nesting depth.
     pub(crate) fn of(request: &TxnRequest) -> Self {
         let items = |branch: &[RequestOp]| {
-            branch.iter().filter_map(|it| it.request.as_ref()).map(Item::of).collect()
+            branch.iter().filter_map(|op| op.request.as_ref()).map(Item::of).collect()
         };
         Self { success: items(&request.success), failure: items(&request.failure), succeeded: None }
     }
@@ -48,7 +49,8 @@ impl Transaction {
         self.succeeded = Some(response.succeeded);
         let branch = if response.succeeded { &mut self.success } else { &mut self.failure };
 
-        let mut nested = response.responses.iter().filter_map(|it| match &it.response {
+        // Responses are in the order of their requests, so the nested ones pair up in order.
+        let mut nested = response.responses.iter().filter_map(|op| match &op.response {
             Some(Response::ResponseTxn(nested)) => Some(nested),
             _ => None,
         });
@@ -64,14 +66,19 @@ impl Transaction {
     /// Returns the operations that have run. If the outcome is unknown, returns those of both branches.
     #[must_use]
     pub fn operations(&self) -> Vec<(Operation, &KeySubject)> {
-        let success = self.success.iter().filter(|_| self.succeeded != Some(false));
-        let failure = self.failure.iter().filter(|_| self.succeeded != Some(true));
+        let branches: [&[Item]; 2] = match self.succeeded {
+            Some(true) => [&self.success, &[]],
+            Some(false) => [&[], &self.failure],
+            None => [&self.success, &self.failure],
+        };
 
         let mut operations = Vec::new();
-        for item in success.chain(failure) {
+        for item in branches.into_iter().flatten() {
             match item {
                 Item::Plain { operation, keys, reads_previous } => {
-                    operations.extend(reads_previous.then_some((Operation::Get, keys)));
+                    if *reads_previous {
+                        operations.push((Operation::Get, keys));
+                    }
                     operations.push((*operation, keys));
                 }
                 Item::Nested(transaction) => operations.extend(transaction.operations()),

@@ -15,21 +15,25 @@ use crate::error::Result;
 use crate::reply;
 
 pub(crate) async fn range(call: &mut Call, request: pb::RangeRequest) -> Result<pb::RangeResponse> {
+    // The table lets `Range` through on a learner, but only serializable reads are served there.
     if !request.serializable && call.handle().is_restricted_learner() {
         return Err(EtcdError::NotSupportedForLearner.into());
     }
     prepare_read(call, &request).await?;
+
     let began = Instant::now();
     let read = call.handle().range(&request).await;
     call.handle().stats().range_times[usize::from(read.is_ok())].observe(began.elapsed());
     let (found, memory) = read?;
     call.memory = memory.map(Box::new);
+
+    // The read may have seen writes from after the user lost the permission.
     call.reauthorize(|may| may.read(&request.key, &request.range_end))?;
     Ok(reply::range(call.header(found.revision), found))
 }
 
-/// Checks a range request, and waits until this member may answer it. The caller must call
-/// [`Call::reauthorize`] once the revision of the answer is fixed.
+/// Checks a range request, and waits until this member may serve it. The caller must call
+/// [`Call::reauthorize`] once the revision of the response is fixed.
 pub(super) async fn prepare_read(call: &mut Call, request: &pb::RangeRequest) -> Result<()> {
     mvcc::check_range(request)?;
     if !request.serializable {
@@ -38,7 +42,8 @@ pub(super) async fn prepare_read(call: &mut Call, request: &pb::RangeRequest) ->
     Ok(call.authorize(|may| may.read(&request.key, &request.range_end)).await?)
 }
 
-/// `--compact-before-quota` must not make room for a write that would be refused as too large.
+/// Refuses an oversized write early. Proposing it would refuse it too, but by then
+/// `--compact-before-quota` may have compacted history to make room for it.
 #[inline]
 fn check_size(call: &Call, request: &impl prost::Message) -> Result<()> {
     let options = call.handle().options();
@@ -54,13 +59,18 @@ pub(crate) async fn put(call: &mut Call, request: pb::PutRequest) -> Result<pb::
     mvcc::check_put(&request)?;
     call.authorize(|may| may.put(&request)).await?;
     check_size(call, &request)?;
+
     if let Some(check) =
         call.handle().key_memory_check(|| Some(apply::Addition::Puts(vec![request.key.clone()])))
     {
         check.await?;
     }
+
+    // Both reservations are held until the write is applied. Otherwise concurrent writes would all
+    // count on the same free room.
     let _pass = limits::pass(call, Write::Put(&request)).await?;
     let _space = call.handle().check_space(apply::put_cost(&request)).await?;
+
     let done = call.propose(|entry| entry.put = Some(request)).await?;
     match (call.header_of(&done), done.response) {
         (header, Applied::Put(put)) => Ok(reply::put(header, put)),
@@ -74,6 +84,7 @@ pub(crate) async fn delete_range(
 ) -> Result<pb::DeleteRangeResponse> {
     mvcc::check_delete(&request)?;
     call.authorize(|may| may.delete(&request)).await?;
+
     let done = call.propose(|entry| entry.delete_range = Some(request)).await?;
     match (call.header_of(&done), done.response) {
         (header, Applied::DeleteRange(deleted)) => Ok(reply::delete(header, deleted)),
@@ -88,14 +99,18 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     }
     call.authorize(|may| may.txn(&request)).await?;
     check_size(call, &request)?;
+
     if let Some(check) = call.handle().key_memory_check(|| apply::Addition::of_txn(&request)) {
         check.await?;
     }
+
+    // As in `put`, the reservations are held until the write is applied.
     let _pass = limits::pass(call, Write::Txn(&request)).await?;
     let _space = call.handle().check_txn_space(&request).await?;
     if txn_memory::may_need_much(&request) {
         Box::pin(txn_memory::reserve(call, &request)).await?;
     }
+
     let done = call.propose(|entry| entry.txn = Some(request)).await?;
     match (call.header_of(&done), done.response) {
         (header, Applied::Txn(txn)) => {
@@ -107,7 +122,7 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     }
 }
 
-/// Answers a read-only transaction without writing a log entry. If all ranges in the transaction
+/// Serves a read-only transaction without writing a log entry. If all ranges in the transaction
 /// are serializable, no quorum is asked either.
 async fn read_txn(call: &mut Call, request: &pb::TxnRequest) -> Result<pb::TxnResponse> {
     runtime::Trail::mark_read_only();
@@ -115,9 +130,13 @@ async fn read_txn(call: &mut Call, request: &pb::TxnRequest) -> Result<pb::TxnRe
         call.handle().linearize().await?;
     }
     call.authorize(|may| may.txn(request)).await?;
+
     let (done, memory) = call.handle().read_txn(request).await?;
     call.memory = memory.map(Box::new);
+
+    // The read may have seen writes from after the user lost the permission.
     call.reauthorize(|may| may.txn(request))?;
+
     let response = reply::txn(call.header(done.revision), done);
     call.note_branches(&response);
     Ok(response)
@@ -128,6 +147,8 @@ pub(crate) async fn compact(
     request: pb::CompactionRequest,
 ) -> Result<pb::CompactionResponse> {
     let done = call.propose(|entry| entry.compaction = Some(request)).await?;
+
+    // Applying the entry only starts the compaction. Its rows are deleted in the background.
     if request.physical {
         call.handle().wait_compacted(Revision(request.revision)).await?;
     }

@@ -20,10 +20,16 @@ pub(crate) async fn grant(
         check.await?;
     }
     let _space = call.handle().check_space(apply::lease_cost()).await?;
+
+    // The ID 0 asks the server to choose one. That happens before the proposal, so that all members
+    // apply the same ID. The mask keeps it from being negative.
     while request.id == 0 {
         request.id = call.handle().next_id().0.cast_signed() & i64::MAX;
     }
-    call.subjects.iter_mut().for_each(|it| it.lease = Some(LeaseId(request.id)));
+    if let Some(subjects) = &mut call.subjects {
+        subjects.lease = Some(LeaseId(request.id));
+    }
+
     let done = call.propose(|entry| entry.lease_grant = Some(request)).await?;
     let Applied::LeaseGrant { id: LeaseId(id), ttl } = done.response else {
         return Err(reply::mismatch(&done.response));
@@ -49,12 +55,15 @@ pub(crate) async fn time_to_live(
     call: &mut Call,
     request: pb::LeaseTimeToLiveRequest,
 ) -> Result<pb::LeaseTimeToLiveResponse> {
+    // As in etcd, an unknown lease is not an error. It has the TTL -1.
     let found = match call.handle().lease_time_to_live(LeaseId(request.id), request.keys).await {
         Err(EtcdError::LeaseNotFound) => LeaseTtl { ttl_seconds: -1, ..LeaseTtl::default() },
         found => found?,
     };
+
     // The leader may know keys that this member does not have yet, so authorize its list.
     call.authorize(|may| found.keys.iter().try_for_each(|key| may.read(key, &[]))).await?;
+
     Ok(pb::LeaseTimeToLiveResponse {
         header: Some(call.current_header()),
         id: request.id,

@@ -16,6 +16,7 @@ pub(super) async fn pass(call: &Call, write: Write<'_>) -> Result<Pass> {
     }
 }
 
+/// The slow path of [`pass`], for a write that must wait or whose keys must be looked up.
 async fn wait(call: &Call, write: Write<'_>, claims: Vec<Claim>) -> Result<Pass> {
     let author = call.author();
     let address = author.address.map(|address| address.to_canonical().to_string());
@@ -32,6 +33,7 @@ async fn wait(call: &Call, write: Write<'_>, claims: Vec<Claim>) -> Result<Pass>
 
 pub(crate) async fn list(call: &mut Call, _: ListLimitsRequest) -> Result<ListLimitsResponse> {
     super::browse::catch_up(call).await?;
+
     let row = |usage: PrefixUsage| PrefixUse {
         prefix: usage.prefix.into(),
         live_bytes: usage.live_bytes.unwrap_or(0),

@@ -32,6 +32,7 @@ pub(crate) async fn open(mut call: Call, request: RangeRequest) -> Result<Stream
     check(&request)?;
     let wanted_bytes =
         usize::try_from(call.handle().options().max_request_bytes).unwrap_or(usize::MAX);
+
     if request.sort_target() != SortTarget::Key {
         // Sorting needs all pairs at once. Current pairs are shared with the store, not copied.
         let whole = kv::range(&mut call, request).await?;
@@ -39,22 +40,25 @@ pub(crate) async fn open(mut call: Call, request: RangeRequest) -> Result<Stream
         let chunks = stream::iter(split(whole, wanted_bytes));
         return Ok(chunks.map(move |chunk| message(chunk, Arc::clone(&memory))).boxed());
     }
+
     kv::prepare_read(&mut call, &request).await?;
     let range = call.handle().range_stream(&request).await?;
     call.reauthorize(|may| may.read(&request.key, &request.range_end))?;
+
     let chunks = Chunks { call, range, pairs: FIRST_CHUNK_PAIRS, wanted_bytes };
     Ok(stream::try_unfold(chunks, Chunks::next).boxed())
 }
 
-/// Refuses the Range requests that etcd does not answer in chunks. Sort order `NONE` is accepted
+/// Refuses the Range requests that etcd does not serve in chunks. Sort order `NONE` is accepted
 /// with any sort target.
 fn check(request: &RangeRequest) -> Result<()> {
     let by_key = request.sort_target == SortTarget::Key as i32;
-    let natural = request.sort_order == SortOrder::None as i32
+    let is_default_order = request.sort_order == SortOrder::None as i32
         || (by_key && request.sort_order == SortOrder::Ascend as i32);
-    if !natural {
+    if !is_default_order {
         return Err(Error::new(GrpcCode::Unimplemented, grpc_text::RANGE_STREAM_SORT));
     }
+
     let bounds = [
         request.min_mod_revision,
         request.max_mod_revision,
@@ -78,7 +82,9 @@ fn next_pairs(asked: usize, got: usize, bytes: usize, wanted_bytes: usize) -> us
 struct Chunks {
     call: Call,
     range: RangeStream,
+    /// The number of key-value pairs to read for the next chunk.
     pairs: usize,
+    /// The size of a chunk, which its last pair may exceed.
     wanted_bytes: usize,
 }
 
@@ -87,27 +93,37 @@ impl Chunks {
         if self.range.is_done() {
             return Ok(None);
         }
+
+        // The size of a chunk is known only after the read. So memory for a full chunk is reserved
+        // now, and the unused part is released below.
         let client = self.call.handle().client();
         let mut memory = client.acquire(Resource::ResponseMemory, self.wanted_bytes).await?;
         let Some(chunk) = self.range.next(self.pairs, self.wanted_bytes).await? else {
             return Ok(None);
         };
+
         let kvs = chunk.kvs.into_iter().map(StoredKeyValue).collect();
         let mut response = RangeResponse { kvs, ..RangeResponse::default() };
-        let (got, bytes) = (response.kvs.len(), response.encoded_len());
-        self.pairs = next_pairs(self.pairs, got, bytes, self.wanted_bytes);
+        let bytes = response.encoded_len();
+        self.pairs = next_pairs(self.pairs, response.kvs.len(), bytes, self.wanted_bytes);
+
+        // Only the last chunk has a summary.
         if let Some(summary) = chunk.summary {
             response.header = Some(self.call.header(summary.revision));
-            (response.more, response.count) = (summary.more, summary.count);
+            response.more = summary.more;
+            response.count = summary.count;
         }
+
         memory.release(memory.amount().saturating_sub(bytes));
         Ok(Some((message(response, memory.into_transfer())?, self)))
     }
 }
 
-/// Splits a complete response into chunks.
+/// Splits a complete response into chunks. The last chunk gets the header, `more` and `count`.
 fn split(whole: RangeResponse, wanted_bytes: usize) -> Vec<RangeResponse> {
-    let (mut chunks, mut kvs, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut chunks = Vec::new();
+    let mut kvs = Vec::new();
+    let mut bytes = 0;
     for pair in whole.kvs {
         if bytes > wanted_bytes {
             chunks.push(RangeResponse { kvs: std::mem::take(&mut kvs), ..Default::default() });
@@ -116,6 +132,7 @@ fn split(whole: RangeResponse, wanted_bytes: usize) -> Vec<RangeResponse> {
         bytes += pair.encoded_len();
         kvs.push(pair);
     }
+
     chunks.push(RangeResponse { kvs, ..whole });
     chunks
 }

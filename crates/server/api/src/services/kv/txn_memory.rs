@@ -16,21 +16,21 @@ pub(super) fn may_need_much(txn: &TxnRequest) -> bool {
     sum(txn, &|operation| usize::from(is_list(operation) || kept_key(operation).is_some())) > 0
 }
 
-/// Waits for the memory of the values that the transaction writes again, and for about that of its
-/// lists.
+/// Reserves memory for the values that the transaction writes again with `ignore_value`, and for
+/// the estimated size of the lists in its response.
 ///
 /// # Errors
 /// `RequestTooLarge` if those values cannot fit into memory. Every member would have to hold them at
 /// once, because they make up one revision. `RequestTooManyRequests` if the wait fails. The errors of
 /// a linearizable read, and those that applying the transaction would have.
 pub(super) async fn reserve(call: &mut Call, txn: &TxnRequest) -> Result<(), EtcdError> {
-    // Only facts may reject a request, and this is an estimate: the larger branch may not be the one
-    // that runs, and this member may be behind.
+    // This first measurement is an estimate: the larger branch may not be the one that runs, and
+    // this member may be behind. Only bytes that are certain can make a request too large.
     let mut needs = Needs::of(call.handle(), txn).await;
     let mut certain_bytes = 0;
     let mut if_too_large = EtcdError::RequestTooLarge;
 
-    // The facts take a round trip to the leader, so they are fetched only if they could matter.
+    // An exact measurement takes a round trip to the leader, so it is made only if it could matter.
     if may_keep_too_much(call.handle(), txn, needs) {
         let handle = call.handle();
         handle.linearize().await?;
@@ -40,7 +40,9 @@ pub(super) async fn reserve(call: &mut Call, txn: &TxnRequest) -> Result<(), Etc
 
         // A transaction that would fail anyway gets its own error, as it does from Go's etcd.
         let checked = handle.with_machine(|machine| machine.check_txn(txn, &chosen.success)).await;
-        if_too_large = checked.err().unwrap_or(if_too_large);
+        if let Err(error) = checked {
+            if_too_large = error;
+        }
 
         // The user may have lost access while this member caught up. A rejection would then reveal
         // the result of a comparison to somebody who may no longer read the key.
@@ -55,10 +57,11 @@ pub(super) async fn reserve(call: &mut Call, txn: &TxnRequest) -> Result<(), Etc
     let amount = kept_bytes + call.handle().shares().cap_estimate(listed_bytes);
     let demand = Demand { at_least: certain_bytes, ..amount.into() };
     let memory = call.handle().client().acquire_or_explain(Resource::ResponseMemory, demand).await;
-    call.memory = Some(Box::new(memory.map_err(|rejection| match rejection {
+    let memory = memory.map_err(|rejection| match rejection {
         Rejection::TooLarge => if_too_large,
         Rejection::Busy => EtcdError::RequestTooManyRequests,
-    })?));
+    })?;
+    call.memory = Some(Box::new(memory));
     Ok(())
 }
 
@@ -124,6 +127,7 @@ async fn chosen_branch<'a>(
     Ok(if succeeds { &txn.success } else { &txn.failure })
 }
 
+/// Whether the operation is a range that may return more than one pair.
 fn is_list(operation: &Request) -> bool {
     matches!(operation, Request::RequestRange(range)
         if !range.range_end.is_empty() && range.limit != 1 && !range.count_only)
