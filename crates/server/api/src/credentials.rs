@@ -10,6 +10,8 @@ pub fn parse(header: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     if !scheme.eq_ignore_ascii_case(SCHEME) {
         return None;
     }
+
+    // The first colon ends the name. A password may contain more of them.
     let mut name = decode(encoded)?;
     let colon = name.iter().position(|byte| *byte == b':')?;
     let password = name.split_off(colon + 1);
@@ -23,14 +25,17 @@ fn decode(text: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let digits = text.strip_suffix(b"==").or_else(|| text.strip_suffix(b"=")).unwrap_or(text);
+
+    // Each digit adds six bits, and every eight bits make a byte.
     let mut bytes = Vec::with_capacity(digits.len() / 4 * 3 + 2);
-    let (mut bits, mut held) = (0_u16, 0);
+    let mut bits = 0_u16;
+    let mut bit_count = 0;
     for digit in digits {
         bits = (bits << 6) | u16::from(value(*digit)?);
-        held += 6;
-        if held >= 8 {
-            held -= 8;
-            let [_, byte] = (bits >> held).to_be_bytes();
+        bit_count += 6;
+        if bit_count >= 8 {
+            bit_count -= 8;
+            let [_, byte] = (bits >> bit_count).to_be_bytes();
             bytes.push(byte);
         }
     }

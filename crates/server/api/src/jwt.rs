@@ -46,7 +46,8 @@ pub struct Claims {
 pub struct Login {
     /// A digest of the password's hash.
     pub fingerprint: String,
-    /// When the token was issued. The standard claim `iat` would fail at a Go member whose clock is behind.
+    /// When the token was issued. The standard claim `iat` is not used, because a Go member whose
+    /// clock is behind would refuse the token.
     pub unix_ms: u128,
 }
 
@@ -78,6 +79,7 @@ impl Keys {
     pub fn issue(&self, claims: &Claims) -> Option<String> {
         let header = URL_SAFE_NO_PAD.encode(format!(r#"{{"alg":"{}","typ":"JWT"}}"#, self.method));
         let claims = URL_SAFE_NO_PAD.encode(serde_json::to_vec(claims).ok()?);
+
         let signed = format!("{header}.{claims}");
         let signature = URL_SAFE_NO_PAD.encode(self.sign(signed.as_bytes())?);
         Some(format!("{signed}.{signature}"))
@@ -91,9 +93,15 @@ impl Keys {
         if !self.has_signed(signed.as_bytes(), &decode(signature)?) {
             return None;
         }
+
+        // The configured method has verified the signature. The header must merely agree with it.
         let (header, claims) = signed.split_once('.')?;
         let header: serde_json::Value = serde_json::from_slice(&decode(header)?).ok()?;
-        serde_json::from_slice(&decode(claims)?).ok().filter(|_| header["alg"] == self.method)
+        if header["alg"] != self.method {
+            return None;
+        }
+
+        serde_json::from_slice(&decode(claims)?).ok()
     }
 }
 

@@ -108,21 +108,26 @@ impl Passwords {
     ) -> Result<bool, Busy> {
         let is_known = stored.is_some();
         let hash = stored.unwrap_or_else(|| self.dummy_hash());
+
         let tag = self.tag(name, &hash, &password);
         if self.is_verified(&tag) {
             return Ok(true);
         }
+
+        // Concurrent requests with the same credentials wait for one run of bcrypt. A malformed
+        // stored hash matches no password. Only other programs could have written such a hash.
         let check = self.checks.enter(tag, usize::MAX, OnceCell::new).ok_or(Busy)?;
         let verify = || self.in_turn(client, move || bcrypt::verify(password, &hash));
-        let is_right = *check
-            // A malformed stored hash matches no password. Only other programs could have written
-            // such a hash.
+        let matches_hash = *check
             .get_or_try_init(|| async { verify().await.map(|result| result.unwrap_or(false)) })
             .await?;
-        if is_right && is_known {
+
+        // An unknown user is refused even if the password matches the dummy hash.
+        let is_right = matches_hash && is_known;
+        if is_right {
             self.verified.lock().insert(tag, Instant::now());
         }
-        Ok(is_right && is_known)
+        Ok(is_right)
     }
 
     /// Whether a hash was made with the configured cost.
@@ -156,11 +161,14 @@ impl Passwords {
         client: Option<IpAddr>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Busy> {
+        // A request first waits behind those from its own address, and only then for a processor.
+        // So one address cannot fill the queue that all addresses share.
         let address = client.map(network);
         let permits = || Semaphore::new(self.processor_count);
         let turns = self.turns.enter(address, CREDENTIALS_WAITING_MAX, permits).ok_or(Busy)?;
         let _turn = turns.acquire().await.map_err(|_| Busy)?;
         let processor = Arc::clone(&self.processors).acquire_owned().await.map_err(|_| Busy)?;
+
         let work = move || {
             // The permit is dropped only when the work ends, because the work continues if the
             // client disconnects.
@@ -190,6 +198,7 @@ struct Verified {
 
 impl Verified {
     fn contains(&mut self, tag: &Tag) -> bool {
+        // Credentials that are still in use move to the younger generation, with their old time.
         if let Some(verified_at) = self.older.remove(tag) {
             self.insert(*tag, verified_at);
         }

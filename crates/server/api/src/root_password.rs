@@ -17,28 +17,35 @@ impl Api {
     /// # Errors
     /// A step has failed, perhaps because another member was faster.
     pub async fn enable_auth(self: &Arc<Self>, password: &str) -> Result<()> {
-        let (call, root) =
-            (|| Call::new(Arc::clone(self), Caller::default()), || "root".to_owned());
+        let call = || Call::new(Arc::clone(self), Caller::default());
+        let root = || "root".to_owned();
         let password = password.to_owned();
+
+        // The user may exist already, perhaps with another password.
         let user = pb::AuthUserAddRequest {
             name: root(),
             password: password.clone(),
             ..Default::default()
         };
-        if users::add_user(&mut call(), user).await.is_err() {
+        let added = users::add_user(&mut call(), user).await;
+        if added.is_err() {
             let change =
                 pb::AuthUserChangePasswordRequest { name: root(), password, ..Default::default() };
             users::change_password(&mut call(), change).await?;
         }
-        if let Err(error) =
-            users::add_role(&mut call(), pb::AuthRoleAddRequest { name: root() }).await
+
+        let added = users::add_role(&mut call(), pb::AuthRoleAddRequest { name: root() }).await;
+        if let Err(error) = added
             && error != EtcdError::RoleAlreadyExist.into()
         {
             return Err(error);
         }
-        users::grant_role(&mut call(), pb::AuthUserGrantRoleRequest { user: root(), role: root() })
-            .await?;
-        users::enable(&mut call(), pb::AuthEnableRequest {}).await.map(drop)
+
+        let grant = pb::AuthUserGrantRoleRequest { user: root(), role: root() };
+        users::grant_role(&mut call(), grant).await?;
+
+        users::enable(&mut call(), pb::AuthEnableRequest {}).await?;
+        Ok(())
     }
 
     /// Compares the file's password with the hash that this member has for `root`. If they match,
@@ -47,16 +54,19 @@ impl Api {
     /// # Errors
     /// Auth is off, `root` was created without a password, or too many checks are waiting.
     pub async fn is_root_password(&self, password: &str) -> std::result::Result<bool, EtcdError> {
-        let hash = self.handle().with_machine(|it| it.auth().password_hash(auth::ROOT)).await?;
+        let hash =
+            self.handle().with_machine(|machine| machine.auth().password_hash(auth::ROOT)).await?;
         let text = String::from_utf8_lossy(&hash).into_owned();
         let is_right = self.passwords.check(None, auth::ROOT, Some(text), password.into()).await?;
+
         if is_right {
             self.root_from_file.set(hash);
         }
         Ok(is_right)
     }
 
-    /// Proposes the entry that `root` would to change its own password. Auth stays on throughout.
+    /// Changes the password of `root`, with the same log entry as if `root` had asked for it. Auth
+    /// stays on throughout.
     ///
     /// # Errors
     /// The proposal has failed or timed out.

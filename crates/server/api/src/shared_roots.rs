@@ -28,6 +28,10 @@ impl RootFromFile {
     pub(crate) fn set(&self, v3_hash: Bytes) {
         *self.0.lock() = Some(v3_hash);
     }
+
+    fn matches(&self, v3_hash: &Bytes) -> bool {
+        self.0.lock().as_ref() == Some(v3_hash)
+    }
 }
 
 /// The file in the v2 store which says that a v2 root's two hashes are of the same password.
@@ -76,7 +80,9 @@ pub(crate) async fn compare(
     }
 
     let client = call.caller.address.map(|address| address.ip());
-    if call.api.passwords.check(client, name, Some(record.user.hash), password.to_vec()).await? {
+    let is_same_password =
+        call.api.passwords.check(client, name, Some(record.user.hash), password.to_vec()).await?;
+    if is_same_password {
         let method = "PUT".to_owned();
         let put =
             V2Request { method, path: record.path, val: record.content, ..V2Request::default() };
@@ -95,7 +101,10 @@ pub(crate) async fn is_root_in_v2(call: &Call) -> bool {
 
     let Some(name) = call.checks.user().map(|user| &*user.name) else { return false };
     let Some(password) = call.handle().password(name) else { return false };
-    if name == auth::ROOT && call.api.root_from_file.0.lock().as_ref() == Some(&password.hash) {
+
+    // The password in `--root-password-file` is the operator's. Without this, a stranger who has
+    // enabled v2 auth could block all snapshots.
+    if name == auth::ROOT && call.api.root_from_file.matches(&password.hash) {
         return true;
     }
 

@@ -27,11 +27,12 @@ pub enum TokenIssuer {
 /// Issues and verifies JWTs.
 pub struct JwtIssuer {
     ttl: Duration,
+    /// When this member started.
     started_unix_ms: u128,
     current: Mutex<Arc<Generation>>,
 }
 
-/// One set of keys.
+/// One set of keys, with the tokens that they have verified. Both are replaced together.
 struct Generation {
     keys: Arc<Keys>,
     /// Cache of tokens with a verified signature, because verification takes longer than most
@@ -51,10 +52,13 @@ impl TokenIssuer {
                 Some(User { name: handle.token_user(secret)?, revision })
             }
             Self::Jwt(issuer) => {
-                let claims = issuer.current().claims(token).filter(|claims| {
-                    claims.is_valid_at(now().as_secs())
-                        && issuer.has_current_password(handle, claims)
-                })?;
+                // The cache only vouches for the signature. The rest is checked each time.
+                let claims = issuer.current().claims(token)?;
+                if !claims.is_valid_at(now().as_secs())
+                    || !issuer.has_current_password(handle, &claims)
+                {
+                    return None;
+                }
                 Some(User { name: claims.username.as_str().into(), revision: claims.revision })
             }
         }
@@ -85,11 +89,14 @@ impl JwtIssuer {
     /// Whether the token's user exists, and has the same password as at the login.
     fn has_current_password(&self, handle: &Handle, claims: &Claims) -> bool {
         let Some(password) = handle.password(&claims.username) else { return false };
-        let is_newer = password.since <= claims.revision;
-        let Some(login) = &claims.login else { return is_newer };
+        let is_issued_after_change = password.since <= claims.revision;
+
+        // A token from another issuer has only its auth revision to go by.
+        let Some(login) = &claims.login else { return is_issued_after_change };
+
         // Revisions from before this start prove nothing, because a restore repeats them. The
         // fingerprint alone does not suffice either: members of etcd 3.4 stored different hashes.
-        (is_newer && login.unix_ms >= self.started_unix_ms)
+        (is_issued_after_change && login.unix_ms >= self.started_unix_ms)
             || login.fingerprint == fingerprint(&password.hash)
     }
 
@@ -107,6 +114,7 @@ impl JwtIssuer {
             username: name.to_owned(),
             login: Some(Login { fingerprint: fingerprint(hash), unix_ms: now().as_millis() }),
         };
+
         let signed = tokio::task::spawn_blocking(move || self.current().keys.issue(&claims)).await;
         signed.map_err(|_| EtcdError::Stopped)?.ok_or(EtcdError::VerifyOnly)
     }
@@ -117,13 +125,16 @@ impl Generation {
         Arc::new(Self { keys, verified: Mutex::default() })
     }
 
+    /// Returns the claims of a token with a valid signature.
     fn claims(&self, token: &str) -> Option<Arc<Claims>> {
-        let lock = || self.verified.lock();
-        if let Some(claims) = lock().get(token) {
+        if let Some(claims) = self.verified.lock().get(token) {
             return Some(Arc::clone(claims));
         }
+
+        // The cache is not locked during the slow verification.
         let claims = Arc::new(self.keys.verify(token)?);
-        let mut verified = lock();
+
+        let mut verified = self.verified.lock();
         if verified.len() >= CREDENTIALS_REMEMBERED_MAX {
             verified.clear();
         }

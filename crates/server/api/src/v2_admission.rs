@@ -33,6 +33,7 @@ pub enum V2Action {
 pub struct V2Admission {
     call: Call,
     action: V2Action,
+    /// The result of the last check.
     is_root: bool,
 }
 
@@ -74,28 +75,44 @@ impl V2Admission {
         Ok(self.is_root)
     }
 
+    /// Identifies the client. Returns whether it acts as v3's root, or fails if it is refused.
     async fn identify(&mut self) -> Result<bool> {
         let call = &mut self.call;
-        let (is_open, has_v2_auth) =
-            (call.caller.v2 == V2Access::Open, call.handle().is_v2_auth_on());
+        if call.caller.v2 == V2Access::Off {
+            return Ok(false);
+        }
+
+        let is_open = call.caller.v2 == V2Access::Open;
+        let has_v2_auth = call.handle().is_v2_auth_on();
         match self.action {
-            _ if call.caller.v2 == V2Access::Off => return Ok(false),
-            V2Action::Use if is_open && !has_v2_auth => return Ok(false),
-            V2Action::Use | V2Action::ChangeAuth if has_v2_auth => {}
-            V2Action::Use | V2Action::ChangeAuth => return require_root(call).await.map(|()| true),
             V2Action::ChangeMembers => {
                 call.accept_password().await?;
-                return require_highest_root(call).await.map(|()| true);
+                require_highest_root(call).await?;
+                return Ok(true);
+            }
+            // v2 has users of its own, who are identified below.
+            V2Action::Use | V2Action::ChangeAuth if has_v2_auth => {}
+            V2Action::Use if is_open => return Ok(false),
+            // Without v2 auth, only v3's root is admitted. An open listener makes an exception
+            // for using the store, but not for changing v2's auth.
+            V2Action::Use | V2Action::ChangeAuth => {
+                require_root(call).await?;
+                return Ok(true);
             }
         }
+
+        // A v2 root has all rights anyway. Any other client may still be v3's root. If that check
+        // fails, a v2 user goes on with its v2 permissions.
         let user = v2_users::identify(call).await?;
-        if !user.as_ref().is_some_and(v2auth::User::is_root) && claims_root(call) {
+        let is_v2_root = user.as_ref().is_some_and(v2auth::User::is_root);
+        if !is_v2_root && claims_root(call) {
             match require_root(call).await {
                 Ok(()) if is_root_in_v2(call).await => return Ok(true),
                 Err(error) if user.is_none() => return Err(error),
                 Ok(()) | Err(_) => {}
             }
         }
+
         if user.is_none() && !is_open && refuses_strangers(call).await {
             return Err(EtcdError::AuthFailed.into());
         }
@@ -103,7 +120,7 @@ impl V2Admission {
     }
 }
 
-/// Whether a client that is no v2 user is refused here, before v2's own permissions apply.
+/// Whether a client that is not a v2 user is refused here, before v2's own permissions apply.
 ///
 /// Enabling v2 auth creates a role that lets guests read and write all keys, which nobody has
 /// chosen. Once root has revoked write access to all keys, guests are admitted. While guests may
@@ -115,10 +132,14 @@ async fn refuses_strangers(call: &Call) -> bool {
     let allows_all = |writes| {
         roles.iter().any(|role| role.allows(KeyAccess { key: "/", writes, recursive: true }))
     };
-    allows_all(true) || (!is_guest && allows_all(false))
+
+    let guests_write_all = allows_all(true);
+    let guests_read_all = allows_all(false);
+    guests_write_all || (!is_guest && guests_read_all)
 }
 
-/// Spares v2's users the cost of a v3 check that must fail.
+/// Whether the client's credentials could be those of a v3 root. A password is not verified here.
+/// This spares v2's users the cost of a v3 check that must fail.
 fn claims_root(call: &Call) -> bool {
     match call.caller.name_and_password() {
         Some((name, _)) => call
@@ -141,11 +162,18 @@ async fn require_root(call: &mut Call) -> Result<()> {
 /// APIs, and a new member is sent one.
 pub(crate) async fn require_highest_root(call: &mut Call) -> Result<()> {
     call.authorize(|may| may.root()).await?;
-    if is_root_in_v2(call).await || v2_users::identify(call).await?.is_some_and(|it| it.is_root()) {
+    if is_root_in_v2(call).await {
         return Ok(());
     }
 
-    // A first login at another member may have compared the passwords a moment ago.
+    // The client may have sent the credentials of a v2 root.
+    let is_v2_root = v2_users::identify(call).await?.is_some_and(|user| user.is_root());
+    if is_v2_root {
+        return Ok(());
+    }
+
+    // A first login at another member may have compared the passwords a moment ago. So catch up,
+    // and look again.
     let has_v3_user = call.checks.user().is_some();
     if has_v3_user && call.handle().linearize().await.is_ok() && is_root_in_v2(call).await {
         return Ok(());

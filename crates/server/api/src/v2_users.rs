@@ -67,7 +67,8 @@ pub async fn file(store: &impl V2Store, path: &str) -> Result<Option<File>, Look
 /// See [`LookupError`].
 pub async fn user(store: &impl V2Store, name: &str) -> Result<Option<User>, LookupError> {
     let Some(path) = entry(USERS, name) else { return Ok(None) };
-    Ok(file(store, &path).await?.map(|file| User::parse(&file.content)).transpose()?)
+    let Some(file) = file(store, &path).await? else { return Ok(None) };
+    Ok(Some(User::parse(&file.content)?))
 }
 
 /// Reads a role, or returns `None` if it does not exist.
@@ -75,18 +76,23 @@ pub async fn user(store: &impl V2Store, name: &str) -> Result<Option<User>, Look
 /// # Errors
 /// See [`LookupError`].
 pub async fn role(store: &impl V2Store, name: &str) -> Result<Option<Role>, LookupError> {
+    // The role `root` is built in.
     if name == ROOT {
         return Ok(Some(Role::root()));
     }
+
     let Some(path) = entry(ROLES, name) else { return Ok(None) };
-    Ok(file(store, &path).await?.map(|file| Role::parse(&file.content)).transpose()?)
+    let Some(file) = file(store, &path).await? else { return Ok(None) };
+    Ok(Some(Role::parse(&file.content)?))
 }
 
 /// Reads roles, leaving out those that do not exist or cannot be read.
 pub async fn roles(store: &impl V2Store, names: Vec<&str>) -> Vec<Role> {
     let mut roles = Vec::new();
     for name in names {
-        roles.extend(role(store, name).await.ok().flatten());
+        if let Ok(Some(role)) = role(store, name).await {
+            roles.push(role);
+        }
     }
     roles
 }
@@ -97,7 +103,7 @@ pub async fn roles(store: &impl V2Store, names: Vec<&str>) -> Vec<Role> {
 /// # Errors
 /// The store has refused the read.
 pub async fn contents(store: &impl V2Store, directory: &str) -> Result<Vec<Arc<str>>, LookupError> {
-    let nodes = node(store, directory).await?.and_then(|it| it.nodes).unwrap_or_default();
+    let nodes = node(store, directory).await?.and_then(|node| node.nodes).unwrap_or_default();
     Ok(nodes.into_iter().filter_map(|node| node.value).collect())
 }
 
@@ -112,10 +118,12 @@ pub async fn by_password(
     name: &str,
     password: Vec<u8>,
 ) -> Result<Option<User>, Busy> {
+    // An unknown user goes through the same slow check, so that the response time does not reveal
+    // which names exist.
     let user = user(store, name).await.ok().flatten();
     let hash = user.as_ref().map(|user| user.hash.clone());
     let is_right = passwords.check(client, name, hash, password).await?;
-    Ok(user.filter(|_| is_right))
+    Ok(if is_right { user } else { None })
 }
 
 /// Returns the first user that one of the names in a client's certificate chain belongs to.
@@ -134,12 +142,15 @@ pub(crate) async fn identify(call: &Call) -> Result<Option<User>, EtcdError> {
         let names = call.caller.certificate_names.as_deref().unwrap_or_default();
         return Ok(by_certificate(call.handle(), names).await);
     };
+
     let client = call.caller.address.map(|address| address.ip());
     Ok(by_password(call.handle(), &call.api.passwords, client, &name, password).await?)
 }
 
 async fn node(store: &impl V2Store, path: &str) -> Result<Option<NodeView>, LookupError> {
-    match store.v2_get(path, false, true).await {
+    let recursive = false;
+    let sorted = true;
+    match store.v2_get(path, recursive, sorted).await {
         Ok(event) => Ok(Some(event.node)),
         Err(error) if error.code == V2Code::KeyNotFound => Ok(None),
         Err(error) => Err(LookupError::Store(error)),

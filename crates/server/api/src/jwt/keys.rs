@@ -58,6 +58,7 @@ impl Keys {
             _ => Ok(Material::Secret(Box::new(hmac::Key::new(algorithm, private)))),
         };
         let pair = |algorithm: Algorithm| algorithm.pair(private, public);
+
         let material = match method {
             "HS256" => secret(hmac::HMAC_SHA256),
             "HS384" => secret(hmac::HMAC_SHA384),
@@ -81,6 +82,8 @@ impl Keys {
             _ => Err(KeyError::Method),
         };
         let keys = Self { method: method.to_owned(), material: material? };
+
+        // A test signature shows whether the two keys match. A lone public key cannot sign.
         match keys.sign(b"test") {
             Some(signature) if !keys.has_signed(b"test", &signature) => Err(KeyError::Mismatch),
             _ => Ok(keys),
@@ -103,9 +106,11 @@ impl Keys {
 }
 
 impl Algorithm {
+    /// Reads a key pair from the contents of two PEM files, one of which may be empty.
     fn pair(self, private: &[u8], public: &[u8]) -> Result<Material, KeyError> {
         // As in Go, the labels of the PEM blocks do not matter.
         let blocks = |pem| tls::pem_blocks(pem).into_iter().map(|(_, der)| der);
+
         let private = match private {
             [] => None,
             pem => {
@@ -113,6 +118,8 @@ impl Algorithm {
                 Some(key.ok_or(KeyError::Unusable("priv-key"))?)
             }
         };
+
+        // Without a file of its own, the public key is derived from the private key.
         let public = match public {
             [] => self.public_key(private.as_ref().ok_or(KeyError::Missing)?.public_key()),
             pem => blocks(pem).find_map(|der| self.public_key(&der)),

@@ -39,10 +39,12 @@ impl<K: Ord + Copy, V> InUse<K, V> {
         let mut entries = self.lock();
         let entry =
             entries.entry(key).or_insert_with(|| Entry { value: Arc::new(make()), users: 0 });
-        (entry.users < max).then(|| {
-            entry.users += 1;
-            Use { table: self, key, value: Arc::clone(&entry.value) }
-        })
+        if entry.users >= max {
+            return None;
+        }
+
+        entry.users += 1;
+        Some(Use { table: self, key, value: Arc::clone(&entry.value) })
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{reply, shared_roots};
 
 /// Number of random letters in a simple token.
 const SECRET_LETTERS: usize = 16;
-/// From this release on, a simple token ends with its log entry's index minus one.
+/// From this release of Go's etcd on, a simple token ends with its log entry's index minus one.
 const PREVIOUS_INDEX_FROM: [u16; 3] = [3, 5, 3];
 
 /// The stored hash that a password has matched, and the auth revision at which it was read.
@@ -30,19 +30,24 @@ pub(crate) async fn authenticate(
     request: pb::AuthenticateRequest,
 ) -> Result<pb::AuthenticateResponse> {
     let pb::AuthenticateRequest { name, password } = request;
+
+    // Another member may have just acknowledged a new user or a new password.
     call.handle().linearize().await?;
+
     loop {
         let checked = verify_password(call, &name, password.as_bytes()).await?;
         shared_roots::compare(call, &name, password.as_bytes(), &checked.hash).await?;
 
-        // bcrypt is slow, and a JWT with the earlier auth revision could be outdated already.
+        // The auth revision is read again, because bcrypt is slow. A JWT with the revision from
+        // before the check could be outdated already.
         let verified = stored_hash(call, &name).await?;
         let token = match &call.api.options.tokens {
             TokenIssuer::None => return Err(EtcdError::AuthFailed.into()),
             TokenIssuer::Simple => issue_simple(call, &name).await?,
             TokenIssuer::Jwt(issuer) => Arc::clone(issuer).issue(&name, &verified).await?,
         };
-        // If the password has changed meanwhile, nobody learns this token.
+
+        // If the password has changed meanwhile, the token is discarded and the login starts over.
         if stored_hash(call, &name).await?.hash == checked.hash {
             return Ok(pb::AuthenticateResponse { header: Some(call.current_header()), token });
         }
@@ -51,14 +56,18 @@ pub(crate) async fn authenticate(
 
 /// Compares a password with the hash that this member has for the user.
 pub(crate) async fn verify_password(call: &Call, name: &str, password: &[u8]) -> Result<Verified> {
+    // An unknown user goes through the same slow check, so that the response time does not reveal
+    // which names exist.
     let stored = match stored_hash(call, name).await {
         Err(EtcdError::AuthFailed) => None,
         stored => Some(stored?),
     };
+
     let hash = stored.as_ref().map(|stored| String::from_utf8_lossy(&stored.hash).into_owned());
     let client = call.caller.address.map(|address| address.ip());
-    let is_right = call.api.passwords.check(client, name, hash, password.to_vec()).await;
-    if !is_right.map_err(EtcdError::from)? {
+    let checked = call.api.passwords.check(client, name, hash, password.to_vec()).await;
+    let is_right = checked.map_err(EtcdError::from)?;
+    if !is_right {
         tracing::warn!(user = format!("{name:.256}"), "wrong password, or no such user");
         return Err(EtcdError::AuthFailed.into());
     }
@@ -86,11 +95,15 @@ async fn issue_simple(call: &mut Call, name: &str) -> Result<String> {
     let Applied::LoggedIn(index) = done.response else {
         return Err(reply::mismatch(&done.response));
     };
+
+    // The client may present the token to any member. etch ignores the index in it, so the index
+    // follows the members that run Go's etcd.
     let peers = call.handle().peer_releases();
-    let is_previous = peers
+    let expects_previous = peers
         .iter()
-        .any(|peer| matches!(peer, Some(Release::Go(it)) if *it >= PREVIOUS_INDEX_FROM));
-    Ok(format!("{secret}.{}", index.0 - u64::from(is_previous)))
+        .any(|peer| matches!(peer, Some(Release::Go(version)) if *version >= PREVIOUS_INDEX_FROM));
+    let token_index = if expects_previous { index.0 - 1 } else { index.0 };
+    Ok(format!("{secret}.{token_index}"))
 }
 
 pub(super) fn random_secret() -> String {

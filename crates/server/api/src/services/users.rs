@@ -52,6 +52,7 @@ pub(crate) async fn add_user(
         request.hashed_password = hash(call, &request.password).await?;
         request.password = password_for_3_4(call, request.password);
     }
+
     let done = propose(call, |entry| entry.auth_user_add = Some(request)).await?;
     Ok(pb::AuthUserAddResponse { header: Some(call.header_of(&done)) })
 }
@@ -65,6 +66,7 @@ pub(crate) async fn change_password(
         request.hashed_password = rehash(call, &request.name, &request.password).await?;
         request.password = password_for_3_4(call, request.password);
     }
+
     let done = propose(call, |entry| entry.auth_user_change_password = Some(request)).await?;
     Ok(pb::AuthUserChangePasswordResponse { header: Some(call.header_of(&done)) })
 }
@@ -79,13 +81,16 @@ pub(crate) async fn change_own(
     if request.new_password.is_empty() {
         return Err(Error::new(GrpcCode::InvalidArgument, "etch: the new password is empty"));
     }
+
     let verified = verify_password(call, &name, request.password.as_bytes()).await?;
     let hashed_password = rehash(call, &name, &request.new_password).await?;
-    // An administrator may have reset the password meanwhile.
+
+    // An administrator may have reset the password meanwhile, and that must not be overwritten.
     call.handle().linearize().await?;
-    if call.handle().password(&name).is_none_or(|it| it.hash != verified.hash) {
+    if call.handle().password(&name).is_none_or(|stored| stored.hash != verified.hash) {
         return Err(EtcdError::AuthOldRevision.into());
     }
+
     let mut root = call_as_root(&call.api, call.caller.address).await?;
     let password = password_for_3_4(call, request.new_password);
     let change = pb::AuthUserChangePasswordRequest { name, password, hashed_password };
@@ -98,19 +103,22 @@ pub(crate) async fn call_as_root(
     api: &Arc<crate::Api>,
     address: Option<SocketAddr>,
 ) -> Result<Call> {
+    // The name in a certificate identifies a user without a password or a token.
     let certificate_names = Some([auth::ROOT.to_owned()].into());
     let root = Caller { certificate_names, address, ..Caller::default() };
+
     let mut call = Call::new(Arc::clone(api), root);
     call.authorize(|may| may.root()).await?;
     Ok(call)
 }
 
-/// Proposes a change. Apply checks the caller's role but not the token, and this member may lag
-/// behind the password change that has revoked it.
+/// Proposes a change of users or roles.
 async fn propose(
     call: &mut Call,
     fill: impl FnOnce(&mut pb::InternalRaftRequest),
 ) -> Result<ProposeReply> {
+    // Apply checks the caller's role, but not the token. This member may lag behind a password
+    // change that has revoked the token, so it catches up and checks again.
     if call.checks.user().is_some() {
         call.handle().linearize().await?;
         call.reauthorize(|may| may.root())?;
@@ -118,6 +126,7 @@ async fn propose(
     Ok(call.propose(fill).await?)
 }
 
+/// Returns the field `hashed_password` for a log entry: a bcrypt hash in Base64.
 async fn hash(call: &Call, password: &str) -> std::result::Result<String, EtcdError> {
     if password.len() > PASSWORD_MAX_BYTES {
         return Err(EtcdError::PasswordTooLong);
@@ -131,14 +140,22 @@ async fn hash(call: &Call, password: &str) -> std::result::Result<String, EtcdEr
 async fn rehash(call: &Call, name: &str, password: &str) -> std::result::Result<String, EtcdError> {
     let client = call.caller.address.map(|address| address.ip());
     let passwords = &call.api.passwords;
-    let stored =
-        call.handle().password(name).map(|it| String::from_utf8_lossy(&it.hash).into_owned());
-    if let Some(stored) = stored.filter(|it| passwords.has_current_cost(it))
+    let stored = call.handle().password(name);
+    let stored = stored.map(|stored| String::from_utf8_lossy(&stored.hash).into_owned());
+
+    // A hash with another cost is replaced. An overlong password must reach `hash`, which refuses
+    // it; bcrypt would match it by its beginning alone.
+    if let Some(stored) = stored
+        && passwords.has_current_cost(&stored)
         && password.len() <= PASSWORD_MAX_BYTES
-        && passwords.check(client, name, Some(stored.clone()), password.into()).await?
     {
-        return Ok(STANDARD.encode(stored));
+        let is_unchanged =
+            passwords.check(client, name, Some(stored.clone()), password.into()).await?;
+        if is_unchanged {
+            return Ok(STANDARD.encode(stored));
+        }
     }
+
     hash(call, password).await
 }
 
@@ -165,6 +182,8 @@ pub(crate) async fn user(
     request: pb::AuthUserGetRequest,
 ) -> Result<pb::AuthUserGetResponse> {
     let user = read(call, |store| store.user(&request.name).cloned()).await?;
+
+    // A denial comes before "not found", so that it does not reveal whether the user exists.
     call.authorize(|may| may.user(&request.name)).await?;
     Ok(pb::AuthUserGetResponse { header: Some(call.current_header()), roles: user?.roles })
 }
@@ -174,6 +193,8 @@ pub(crate) async fn role(
     request: pb::AuthRoleGetRequest,
 ) -> Result<pb::AuthRoleGetResponse> {
     let permissions = read(call, |store| store.permissions(&request.role)).await?;
+
+    // A denial comes before "not found", so that it does not reveal whether the role exists.
     call.authorize(|may| may.role(&request.role)).await?;
     Ok(pb::AuthRoleGetResponse { header: Some(call.current_header()), perm: permissions? })
 }
