@@ -11,7 +11,7 @@ use types::error::GrpcCode;
 use crate::call::Call;
 use crate::error::{Error, Result};
 
-/// How long a status waits for the store. It takes at most half of the time that its client allows.
+/// How long a status request waits for the archive's store.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn status(
@@ -19,17 +19,23 @@ pub(crate) async fn status(
     _: ArchiveStatusRequest,
 ) -> Result<ArchiveStatusResponse> {
     let handle = call.handle();
+
+    // A store that does not respond must not make the call time out. So the wait takes at most half
+    // of the time that the client allows.
     let allowed = call.deadline.map_or(Duration::MAX, |at| (at - Instant::now()) / 2);
     let is_checked = handle.refresh_archive_status(allowed.min(STORE_TIMEOUT)).await;
+
     let mut status = handle.archive_status().unwrap_or_default();
     if !is_checked && status.error.is_empty() {
         status.error =
             "could not list the store just now, so a new competing history would go unnoticed"
                 .to_owned();
     }
+
+    let url = handle.options().archive.as_ref().map(|archive| archive.url.clone());
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     Ok(ArchiveStatusResponse {
-        url: handle.options().archive.as_ref().map(|it| it.url.clone()).unwrap_or_default(),
+        url: url.unwrap_or_default(),
         is_writer: status.is_writer,
         history: status.history.map(|id| id.to_string()).unwrap_or_default(),
         safe_unix_ms: status.safe.until_ms.cast_signed(),
@@ -46,6 +52,7 @@ pub(crate) async fn status(
 pub(crate) async fn base(call: &mut Call, _: ArchiveBaseRequest) -> Result<ArchiveBaseResponse> {
     // The writer may be a lagging follower.
     super::browse::catch_up(call).await?;
+
     let written = call.handle().write_archive_base().await;
     let base = written.map_err(|cause| Error::new(GrpcCode::FailedPrecondition, cause))?;
     Ok(ArchiveBaseResponse {

@@ -16,7 +16,12 @@ pub(crate) async fn add(
     let urls = peer_urls(call, &request.peer_urls)?;
     let (member, members) =
         call.handle().add_member(&urls, request.is_learner, Rule::Quorum).await?;
-    call.subjects.iter_mut().for_each(|it| it.member = Some(member.id));
+
+    // The request has no ID, so the audit record gets the new member's ID here.
+    if let Some(subjects) = &mut call.subjects {
+        subjects.member = Some(member.id);
+    }
+
     Ok(pb::MemberAddResponse {
         header: Some(call.header(Revision::ZERO)),
         member: Some(message(&member)),
@@ -70,9 +75,10 @@ pub(crate) async fn promote(
     })
 }
 
-fn peer_urls(call: &Call, texts: &[String]) -> Result<Vec<String>> {
+/// Validates the peer URLs of a request. They may have a path from cluster version 3.6 on.
+fn peer_urls(call: &Call, urls: &[String]) -> Result<Vec<String>> {
     let takes_paths = call.handle().membership().version >= Some(ClusterVersion::V3_6);
-    Ok(EndpointUrl::check_peer_urls(texts, takes_paths).map_err(|_| EtcdError::MemberBadURLs)?)
+    Ok(EndpointUrl::check_peer_urls(urls, takes_paths).map_err(|_| EtcdError::MemberBadURLs)?)
 }
 
 fn messages(members: &[Member]) -> Vec<pb::Member> {

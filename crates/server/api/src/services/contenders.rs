@@ -49,9 +49,11 @@ impl Contender {
         pb::TxnRequest { compare, success, failure: Vec::new() }
     }
 
+    /// Returns a transaction that sets the value of this contender's key.
     pub(super) fn put(&self, value: Bytes) -> pb::TxnRequest {
-        let (key, lease) = (self.key.clone(), self.lease);
-        self.guard(Request::RequestPut(pb::PutRequest { key, value, lease, ..Default::default() }))
+        let key = self.key.clone();
+        let put = pb::PutRequest { key, value, lease: self.lease, ..Default::default() };
+        self.guard(Request::RequestPut(put))
     }
 
     pub(super) fn delete(&self) -> pb::TxnRequest {
@@ -83,27 +85,36 @@ pub(super) async fn contend(
 ) -> Result<Winner> {
     let queue = first_of(name);
     call.authorize(|may| may.read(&queue.key, &queue.range_end)).await?;
+
     if lease == 0 {
         let request = pb::LeaseGrantRequest { ttl: DEFAULT_TTL_SECONDS, id: 0 };
         lease = Box::pin(lease::grant(call, request)).await?.id;
     }
+
+    // Go's client formats the lease with `%x`, which gives a negative ID a minus sign.
     let sign = if lease < 0 { "-" } else { "" };
     let key = [&queue.key, format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into();
     let (contender, joined_revision) =
         join(call, Contender { key, create_revision: Revision::ZERO, lease }, value).await?;
+
+    // If the client cancels the call during the wait, this guard removes the contender.
     let mut waiting = Waiting(Some((call.handle(), &contender)));
     let won = wait(call, &contender, &queue).await;
-    if won.as_ref().is_err_and(Error::is_logged_out) {
-        // The client may be unable to return. If it does, its old key must be gone by then.
-        waiting.0 = None;
-        Box::pin(leave(call.handle().clone(), contender.delete())).await;
-    }
-    // After `UNAVAILABLE` the client retries on another member. It keeps its position, and a late
-    // delete could remove a lock that it holds by then.
-    if won.as_ref().err().is_none_or(|error| error.code == GrpcCode::Unavailable) {
-        waiting.0 = None;
+    match &won {
+        Ok(_) => waiting.disarm(),
+        // The client may be unable to log in again. If it does return, its old key must be gone by
+        // then, so the key is deleted before the client gets the error.
+        Err(error) if error.is_logged_out() => {
+            waiting.disarm();
+            Box::pin(leave(call.handle().clone(), contender.delete())).await;
+        }
+        // After `UNAVAILABLE` the client retries on another member. It keeps its position, and a
+        // late delete could remove a lock that it holds by then.
+        Err(error) if error.code == GrpcCode::Unavailable => waiting.disarm(),
+        Err(_) => {}
     }
     drop(waiting);
+
     Ok(Winner { contender, joined_revision, won_revision: won? })
 }
 
@@ -113,17 +124,22 @@ async fn join(
     mut contender: Contender,
     value: Option<Bytes>,
 ) -> Result<(Contender, Revision)> {
+    // The contender's create revision is still 0, so the put runs only if the key does not exist.
     let failure = vec![pb::RequestOp { request: Some(Request::RequestRange(contender.get())) }];
     let create = pb::TxnRequest { failure, ..contender.put(value.clone().unwrap_or_default()) };
     let mut done = kv::txn(call, create).await?;
     let revision = done.header.unwrap_or_default().revision;
     contender.create_revision = Revision(revision);
+
+    // A key that exists already, for example from a retried call, keeps its position in the queue.
     if let Some(Response::ResponseRange(found)) = done.responses.pop().and_then(|op| op.response)
         && let Some(existing) = found.kvs.first()
     {
         let existing = view(&existing.0);
         contender.create_revision = existing.create_revision;
-        if let Some(value) = value.filter(|value| value != existing.value) {
+        if let Some(value) = value
+            && value != existing.value
+        {
             kv::txn(call, contender.put(value)).await?;
         }
     }
@@ -141,20 +157,28 @@ async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> R
         let watchers = match lock_queue::place(&contender.key, &found.kvs) {
             Place::Lost => return Err(EtcdError::SessionExpired.into()),
             Place::First => {
+                // The user may have lost the permission during the wait.
                 call.still_may(|may| may.read(&queue.key, &queue.range_end))?;
                 return Ok(revision);
             }
             Place::Behind(watchers) => watchers,
         };
+
+        // The watchers start right after the read, so no delete is missed. The events themselves do
+        // not matter, because the loop reads the queue again.
         let stream = handle.watch_stream();
-        watchers.into_iter().for_each(|spec| stream.create(0, spec, revision + 1));
+        for spec in watchers {
+            stream.create(0, spec, revision + 1);
+        }
         tokio::select! {
             events = next_events(&stream) => drop(events?),
             error = Box::pin(interrupted(call, Access::Keys, true, None)) => {
                 return Err(error);
             }
         }
-        // A member that lags could otherwise hand out a lock whose lease has already expired.
+
+        // Catch up first. A member that lags could otherwise hand out a lock whose lease has
+        // already expired.
         while let Err(error) = handle.linearize().await {
             if error != EtcdError::LeaderChanged {
                 return Err(error.into());
@@ -165,6 +189,13 @@ async fn wait(call: &Call, contender: &Contender, queue: &pb::RangeRequest) -> R
 
 /// Deletes the key of a contender whose call ends before it has won.
 struct Waiting<'a>(Option<(&'a Handle, &'a Contender)>);
+
+impl Waiting<'_> {
+    /// Makes dropping this guard do nothing.
+    fn disarm(&mut self) {
+        self.0 = None;
+    }
+}
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
@@ -183,7 +214,8 @@ pub(super) fn watch_spec(range: KeyRange) -> WatchSpec {
     WatchSpec { range, no_put: false, no_delete: false, prev_kv: false, progress_notify: false }
 }
 
-/// Waits for events. Returns `None` if the watcher has ended without some of them.
+/// Waits for events. Returns `None` if a watcher has ended and so misses events, for example
+/// after a compaction.
 pub(super) async fn next_events(stream: &WatchStream) -> Result<Option<Vec<mvcc::Event>>> {
     let mut all = Vec::new();
     while all.is_empty() {

@@ -55,6 +55,7 @@ pub struct Traffic<'a> {
 /// Counts traffic for the running `Top` calls.
 #[derive(Default)]
 pub struct Load {
+    /// Whether any tally is running. Requests read this, so that they need no lock otherwise.
     is_on: AtomicBool,
     tallies: Mutex<[Option<Tally>; TALLIES_MAX]>,
 }
@@ -75,20 +76,42 @@ impl Load {
         self.tallies.lock()
     }
 
-    fn take(&self, place: usize) -> Option<Tally> {
+    /// Starts a tally in a free slot.
+    fn start(&self, depth: usize) -> Result<Counting<'_>> {
         let mut tallies = self.lock();
-        let taken = tallies[place].take();
+        let slot =
+            tallies.iter().position(Option::is_none).ok_or(EtcdError::RequestTooManyRequests)?;
+        tallies[slot] = Some(Tally::new(depth));
+        self.is_on.store(true, Ordering::Relaxed);
+        Ok(Counting { load: self, slot: Some(slot) })
+    }
+
+    fn take(&self, slot: usize) -> Option<Tally> {
+        let mut tallies = self.lock();
+        let taken = tallies[slot].take();
         self.is_on.store(tallies.iter().any(Option::is_some), Ordering::Relaxed);
         taken
     }
 }
 
-/// Ends a tally when its caller goes away.
-struct Counting<'a>(&'a Load, Option<usize>);
+/// A running tally. Dropping this ends the tally, so that a cancelled call frees its slot.
+struct Counting<'a> {
+    load: &'a Load,
+    /// `None` once the tally has ended; another call may have the slot by then.
+    slot: Option<usize>,
+}
+
+impl Counting<'_> {
+    /// Ends the tally and returns it, unless it has already ended.
+    fn end(&mut self) -> Option<Tally> {
+        let slot = self.slot.take()?;
+        self.load.take(slot)
+    }
+}
 
 impl Drop for Counting<'_> {
     fn drop(&mut self) {
-        drop(self.1.map(|place| self.0.take(place)));
+        drop(self.end());
     }
 }
 
@@ -103,19 +126,26 @@ fn parse(request: TopRequest) -> Result<(Duration, usize)> {
     Ok((Duration::from_millis(millis), depth))
 }
 
+/// Waits for `duration`. Fails early if the member is ending its streams.
 async fn wait(handle: &Handle, duration: Duration) -> Result<()> {
-    let closed = tokio::time::timeout(duration, handle.streams_closing()).await;
-    closed.map_or(Ok(()), |()| Err(EtcdError::Stopped.into()))
+    match tokio::time::timeout(duration, handle.streams_closing()).await {
+        Ok(()) => Err(EtcdError::Stopped.into()),
+        Err(_elapsed) => Ok(()),
+    }
 }
 
+/// Lists the clients that were held back during the request's duration. Without a duration, lists
+/// those that were held back recently.
 pub(crate) async fn held_back(call: &mut Call, request: TopRequest) -> Result<HeldBackResponse> {
     let counts = if request.duration_ms == 0 {
         call.handle().shares().recently_held_back()
     } else {
         let recording = call.handle().shares().record();
-        wait(call.handle(), parse(request)?.0).await?;
+        let (duration, _) = parse(request)?;
+        wait(call.handle(), duration).await?;
         recording.finish()
     };
+
     let clients = counts.into_iter().map(|(case, count)| HeldBackClient {
         address: case.address,
         user: case.user,
@@ -134,10 +164,14 @@ pub(crate) async fn cluster_top(
     call: &mut Call,
     request: TopRequest,
 ) -> Result<ClusterTopResponse> {
+    // An invalid request fails here as a whole, and not once for each member.
     parse(request)?;
+
+    // A member without a name has never started.
     let handle = call.handle();
     let mut members = handle.membership().members.clone();
     members.retain(|_, member| !member.name.is_empty());
+
     let tops = join_all(members.values().map(|member| handle.top_of(member, request))).await;
     let members = members.into_values().zip(tops).map(|(member, top)| MemberTop {
         name: member.name,
@@ -158,19 +192,15 @@ pub(crate) fn load_counter(api: Weak<Api>) -> LoadCounter {
     })
 }
 
+/// Counts this member's traffic for the duration of the request.
 async fn count_for(api: &Api, request: TopRequest) -> Result<TopResponse> {
     let (duration, depth) = parse(request)?;
-    let (load, began) = (&api.load, Instant::now());
-    let mut counting = {
-        let mut tallies = load.lock();
-        let place =
-            tallies.iter().position(Option::is_none).ok_or(EtcdError::RequestTooManyRequests)?;
-        tallies[place] = Some(Tally::new(depth));
-        load.is_on.store(true, Ordering::Relaxed);
-        Counting(load, Some(place))
-    };
+
+    let began = Instant::now();
+    let mut counting = api.load.start(depth)?;
     wait(&api.handle, duration).await?;
-    let tally = counting.1.take().and_then(|place| load.take(place));
+
+    let tally = counting.end();
     Ok(tally.map(|tally| tally.finish(began.elapsed())).unwrap_or_default())
 }
 
@@ -182,6 +212,7 @@ pub(crate) fn count_call(call: &Call, method: &Method, request: &Bytes, response
         Some(Output::Large(large)) => large.encoded_len,
         Some(Output::Many(_)) | None => 0,
     };
+
     let author = call.author();
     call.api.load.count(&Traffic {
         user: author.name,

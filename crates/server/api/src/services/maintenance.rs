@@ -13,12 +13,16 @@ use crate::error::{Error, Result};
 use crate::reply;
 
 pub(crate) async fn alarm(call: &mut Call, request: pb::AlarmRequest) -> Result<pb::AlarmResponse> {
+    // Any user may list the alarms, which needs no log entry.
     if request.action == i32::from(AlarmAction::Get) {
         call.handle().linearize().await?;
         let mut alarms = call.handle().with_machine(Machine::alarms).await;
-        alarms.retain(|alarm| [pb::AlarmType::None.into(), alarm.alarm].contains(&request.alarm));
+        if request.alarm != i32::from(pb::AlarmType::None) {
+            alarms.retain(|alarm| alarm.alarm == request.alarm);
+        }
         return Ok(pb::AlarmResponse { header: Some(call.current_header()), alarms });
     }
+
     call.authorize(|may| may.root()).await?;
     let done = call.propose(|entry| entry.alarm = Some(request)).await?;
     match (call.header_of(&done), done.response) {
@@ -29,12 +33,14 @@ pub(crate) async fn alarm(call: &mut Call, request: pb::AlarmRequest) -> Result<
 
 pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::StatusResponse> {
     let handle = call.handle();
-    let (seen, options) = (handle.status().await, handle.options());
+    let seen = handle.status().await;
+
     let mut errors = Vec::new();
     if seen.leader.is_none() {
         errors.push(EtcdError::NoLeader.text().to_owned());
     }
     errors.extend(seen.alarms.iter().map(alarm_text));
+
     let target =
         handle.with_machine(Machine::downgrade_target).await.map(|target| target.to_string());
     Ok(pb::StatusResponse {
@@ -49,7 +55,7 @@ pub(crate) async fn status(call: &mut Call, _: pb::StatusRequest) -> Result<pb::
         db_size_in_use: i64::try_from(seen.db_size_in_use).unwrap_or(i64::MAX),
         is_learner: seen.is_learner,
         storage_version: ClusterVersion::storage(seen.cluster_version).to_string(),
-        db_size_quota: options.quota_bytes,
+        db_size_quota: handle.options().quota_bytes,
         downgrade_info: Some(pb::DowngradeInfo {
             enabled: target.is_some(),
             target_version: target.unwrap_or_default(),

@@ -18,8 +18,10 @@ pub(crate) fn open(
 ) -> Stream<pb::ServerReflectionResponse> {
     let responses = requests.map_ok(|request| {
         let found = request.message_request.as_ref().and_then(find).unwrap_or_else(|| {
-            let (error_code, error_message) = (GrpcCode::NotFound as i32, "not found".to_owned());
-            Found::ErrorResponse(pb::ErrorResponse { error_code, error_message })
+            Found::ErrorResponse(pb::ErrorResponse {
+                error_code: GrpcCode::NotFound as i32,
+                error_message: "not found".to_owned(),
+            })
         });
         pb::ServerReflectionResponse {
             valid_host: request.host.clone(),
@@ -48,6 +50,7 @@ fn find(query: &Query) -> Option<Found> {
             return Some(Found::ListServicesResponse(pb::ListServiceResponse { service }));
         }
     };
+
     let mut file_descriptor_proto = Vec::new();
     add_with_imports(&file, &mut file_descriptor_proto);
     Some(Found::FileDescriptorResponse(pb::FileDescriptorResponse { file_descriptor_proto }))
@@ -57,14 +60,19 @@ fn find(query: &Query) -> Option<Found> {
 fn file_of(symbol: &str) -> Option<FileDescriptor> {
     let pool = descriptors();
     let service = pool.services().find(|service| {
-        service.full_name() == symbol || service.methods().any(|it| it.full_name() == symbol)
+        service.full_name() == symbol
+            || service.methods().any(|method| method.full_name() == symbol)
     });
-    service
-        .map(|service| service.parent_file())
-        .or_else(|| Some(pool.get_message_by_name(symbol)?.parent_file()))
-        .or_else(|| Some(pool.get_enum_by_name(symbol)?.parent_file()))
+    if let Some(service) = service {
+        return Some(service.parent_file());
+    }
+    if let Some(message) = pool.get_message_by_name(symbol) {
+        return Some(message.parent_file());
+    }
+    Some(pool.get_enum_by_name(symbol)?.parent_file())
 }
 
+/// Adds a file and all files that it imports, directly or not, each of them once.
 fn add_with_imports(file: &FileDescriptor, files: &mut Vec<Bytes>) {
     let encoded = file.encode_to_vec().into();
     if !files.contains(&encoded) {

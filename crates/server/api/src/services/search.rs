@@ -34,12 +34,16 @@ pub(crate) async fn open(mut call: Call, request: SearchRequest) -> Result<Strea
     if text.is_empty() {
         return Err(Error::new(GrpcCode::InvalidArgument, "etch: the text to search for is empty"));
     }
+
     let mut range = RangeRequest { key, range_end, revision, serializable, ..Default::default() };
     kv::prepare_read(&mut call, &range).await?;
+
+    // Each response names the revision of the search, so it is chosen here.
     if range.revision <= 0 {
         range.revision = call.current_header().revision;
     }
     call.reauthorize(|may| may.read(&range.key, &range.range_end))?;
+
     let matches = Matches {
         range: call.handle().range_stream(&range).await?,
         call,
@@ -61,6 +65,7 @@ struct Matches {
     revision: Revision,
     /// Number of matches that may still be sent, or `None` if there is no limit.
     left: Option<usize>,
+    /// Number of key-value pairs that were searched so far.
     searched: i64,
 }
 
@@ -77,25 +82,30 @@ impl Matches {
     fn message(&mut self, pairs: &[Pair]) -> SearchResponse {
         let header = self.call.header(self.revision);
         let mut message = SearchResponse { header: Some(header), ..SearchResponse::default() };
+
         for pair in pairs {
             // Parsing never fails here, because the store has already checked the pairs.
             let Ok(view) = KvView::parse(pair) else { continue };
-            let is_match = [view.key, view.value].iter().any(|it| self.text.find(it).is_some());
             self.searched += 1;
-            if is_match {
-                let pair = if self.is_keys_only {
-                    KvView { value: &[], ..view }.encode_pair()
-                } else {
-                    Pair::clone(pair)
-                };
-                message.kvs.push(StoredKeyValue(pair));
-                self.left = self.left.map(|left| left - 1);
-                if self.left == Some(0) {
-                    message.more = true;
-                    break;
-                }
+            if self.text.find(view.key).is_none() && self.text.find(view.value).is_none() {
+                continue;
+            }
+
+            let pair = if self.is_keys_only {
+                KvView { value: &[], ..view }.encode_pair()
+            } else {
+                Pair::clone(pair)
+            };
+            message.kvs.push(StoredKeyValue(pair));
+
+            // The search stops at the limit, so `more` only says that more matches may exist.
+            self.left = self.left.map(|left| left - 1);
+            if self.left == Some(0) {
+                message.more = true;
+                break;
             }
         }
+
         message.searched = self.searched;
         message
     }

@@ -53,6 +53,7 @@ impl SnapshotSlots {
     }
 }
 
+/// The permission for one download, and the threads for which it takes turns with the others.
 struct SnapshotSlot {
     _permit: OwnedSemaphorePermit,
     threads: Arc<Semaphore>,
@@ -85,33 +86,36 @@ impl Stream for SnapshotChunks {
 pub(crate) async fn open(mut call: Call, _: SnapshotRequest) -> Result<SnapshotChunks, Error> {
     let slot = call.api.snapshots.take()?;
     let image = call.handle().database_image().await?;
+
+    // The image may have writes from after the user lost the role `root`.
     call.reauthorize(|may| may.root())?;
+
     let handle = call.handle();
-    let version = handle
-        .options()
-        .client_version
-        .map(|_| ClusterVersion::storage(handle.membership().version));
-    Ok(SnapshotChunks {
-        version: version.map(|it| it.to_string()).unwrap_or_default(),
-        ..stream(image, slot)
-    })
+    let version = if handle.options().client_version.is_some() {
+        ClusterVersion::storage(handle.membership().version).to_string()
+    } else {
+        String::new()
+    };
+    Ok(SnapshotChunks { version, ..stream(image, slot) })
 }
 
 /// Sends a snapshot from a task, until it is complete or the client stops reading.
 fn stream(image: Box<dyn SnapshotBody>, slot: SnapshotSlot) -> SnapshotChunks {
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
+
     // This error is the result if the task ends without setting another one.
     let failure =
         Arc::new(Mutex::new(Some(Error::new(GrpcCode::Internal, "the snapshot is incomplete"))));
     let outcome = Arc::clone(&failure);
+
     executor::spawn(async move {
-        let sent =
-            send(Reader { image, offset: 0, digest: digest::Context::new(&SHA256) }, &sender, slot)
-                .await;
+        let reader = Reader { image, offset: 0, digest: digest::Context::new(&SHA256) };
+        let sent = send(reader, &sender, slot).await;
         if let Err(error) = &sent {
             tracing::warn!(error = with_causes(error), "failed to send a snapshot to a client");
         }
-        // The result must be set before the client sees the end of the stream.
+
+        // The result must be set before `sender` is dropped, which ends the client's stream.
         *outcome.lock() = sent.err().map(Into::into);
     });
     SnapshotChunks { chunks, failure, version: String::new() }
@@ -134,6 +138,7 @@ impl From<SendError> for Error {
     }
 }
 
+/// Sends all chunks and the checksum. A thread is used only while the channel has room.
 async fn send(
     mut reader: Reader,
     chunks: &mpsc::Sender<SnapshotResponse>,
@@ -141,8 +146,13 @@ async fn send(
 ) -> Result<(), SendError> {
     let timeout = Duration::from_secs(SNAPSHOT_STALL_SECONDS);
     loop {
-        let room = tokio::time::timeout(timeout, chunks.reserve()).await;
-        drop(room.map_err(|_| SendError::Stalled(timeout))?.map_err(|_| SendError::Gone)?);
+        // Wait here until the client has made room. `fill` reserves that room again.
+        match tokio::time::timeout(timeout, chunks.reserve()).await {
+            Ok(Ok(room)) => drop(room),
+            Ok(Err(_)) => return Err(SendError::Gone),
+            Err(_) => return Err(SendError::Stalled(timeout)),
+        }
+
         let _turn = slot.threads.acquire().await;
         let chunks = chunks.clone();
         let filled = tokio::task::spawn_blocking(move || reader.fill(&chunks)).await;
@@ -167,17 +177,22 @@ impl Reader {
             blob,
             ..SnapshotResponse::default()
         };
-        for room in std::iter::from_fn(|| chunks.try_reserve().ok()).take(CHUNKS_PER_TURN) {
+
+        for _ in 0..CHUNKS_PER_TURN {
+            let Ok(room) = chunks.try_reserve() else { break };
+
             if self.offset == self.image.len() {
                 room.send(chunk(Bytes::copy_from_slice(self.digest.finish().as_ref()), 0));
                 return Ok(None);
             }
+
             let mut blob = vec![0; CHUNK_BYTES];
             let size = self.image.read_at(self.offset, &mut blob)?;
             if size == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             blob.truncate(size);
+
             self.digest.update(&blob);
             self.offset += size as u64;
             room.send(chunk(blob.into(), self.image.len() - self.offset));

@@ -15,7 +15,7 @@ use types::error::GrpcCode;
 use crate::call::Call;
 use crate::error::{Error, Result};
 
-/// How long a request waits for the leader to lower the version, and how often it looks.
+/// How long a request waits for the leader to lower the version, and how often it checks.
 const LOWERING_TIMEOUT: Duration = Duration::from_secs(2);
 const LOWERING_POLL: Duration = Duration::from_millis(50);
 
@@ -27,6 +27,7 @@ pub(crate) async fn downgrade(
 ) -> Result<DowngradeResponse> {
     let action = DowngradeAction::try_from(request.action).map_err(|_| EtcdError::UnknownMethod)?;
     let (mut current, running) = versions(call.handle()).await?;
+
     if action == DowngradeAction::Cancel {
         current = cancel(call, running).await?;
     } else {
@@ -34,22 +35,32 @@ pub(crate) async fn downgrade(
         if running.is_some() {
             return Err(EtcdError::DowngradeInProcess.into());
         }
-        if target.next() != current || target < ClusterVersion::V3_4 {
-            return Err(EtcdError::InvalidDowngradeTargetVersion.into());
-        }
-        let releases = call.handle().peer_releases();
-        if target == ClusterVersion::V3_4
-            && releases.iter().flatten().any(|it| it.go_minor() == Some(current))
-        {
-            let text =
-                "etch: members of etcd 3.5 would exit during a downgrade; move them to etch first";
-            return Err(Error::new(GrpcCode::FailedPrecondition, text));
-        }
+        check_downgrade(call.handle(), current, target)?;
+
         if action == DowngradeAction::Enable {
             enable(call, target).await?;
         }
     }
+
     Ok(DowngradeResponse { header: Some(call.current_header()), version: current.to_string() })
+}
+
+/// Fails unless the cluster can be downgraded from `current` to `target`.
+fn check_downgrade(handle: &Handle, current: ClusterVersion, target: ClusterVersion) -> Result<()> {
+    // A downgrade goes back exactly one minor version.
+    if target.next() != current || target < ClusterVersion::V3_4 {
+        return Err(EtcdError::InvalidDowngradeTargetVersion.into());
+    }
+
+    let releases = handle.peer_releases();
+    let has_go_member =
+        releases.iter().flatten().any(|release| release.go_minor() == Some(current));
+    if target == ClusterVersion::V3_4 && has_go_member {
+        let message =
+            "etch: members of etcd 3.5 would exit during a downgrade; move them to etch first";
+        return Err(Error::new(GrpcCode::FailedPrecondition, message));
+    }
+    Ok(())
 }
 
 /// Starts a downgrade, and gives the leader a moment to lower the version.
@@ -59,7 +70,8 @@ async fn enable(call: &mut Call, target: ClusterVersion) -> Result<()> {
     // is recorded only if some member may run Go's etcd, which would otherwise raise the version
     // again, or exit.
     let releases = call.handle().peer_releases();
-    let all_run_etch = releases.iter().all(|it| it.is_some_and(|it| it.go_minor().is_none()));
+    let all_run_etch =
+        releases.iter().all(|peer| peer.is_some_and(|release| release.go_minor().is_none()));
     if target == ClusterVersion::V3_4 && all_run_etch {
         return set(call, target).await;
     }
@@ -81,17 +93,22 @@ async fn cancel(call: &mut Call, running: Option<ClusterVersion>) -> Result<Clus
         call.propose(|entry| entry.downgrade_info_set = Some(DowngradeInfoSetRequest::default()))
             .await?;
     }
+
+    // The former version is restored only if a downgrade has lowered it. As in etcd, the version
+    // also stays while a member runs the older release.
     let (current, _) = versions(call.handle()).await?;
     let former = current.next();
     let was_lowered = running == Some(current)
         || call.handle().with_machine(Machine::lowered_from).await == Some(former);
-    // As in etcd, the version stays while a member runs the older release.
-    let has_older = call.handle().peer_releases().iter().flatten().any(|it| !it.supports(former));
+    let has_older =
+        call.handle().peer_releases().iter().flatten().any(|release| !release.supports(former));
     if !was_lowered || has_older {
         return Ok(current);
     }
-    let explain =
-        |it: Error| Error::new(it.code, format!("{it}. The downgrade has ended at {current}"));
+
+    let explain = |error: Error| {
+        Error::new(error.code, format!("{error}. The downgrade has ended at {current}"))
+    };
     check_raise(call.handle(), former).await.map_err(explain)?;
     set(call, former).await?;
     check_stranded_v2_data(call.handle()).await?;
@@ -108,22 +125,27 @@ async fn wait_until_lowered(call: &mut Call, target: Option<ClusterVersion>) {
     let _ = tokio::time::timeout(LOWERING_TIMEOUT, lowered).await;
 }
 
+/// Raises the cluster version, or with `dry_run` only checks that this is possible.
 pub(crate) async fn raise(
     call: &mut Call,
     request: RaiseVersionRequest,
 ) -> Result<RaiseVersionResponse> {
     let (previous, running) = versions(call.handle()).await?;
-    let allowed = previous..=previous.max(ClusterVersion::V3_7);
-    let target = parse(&request.version).filter(|it| allowed.contains(it)).ok_or_else(|| {
-        let text = format!(
-            "etch: the version must be at least the current {previous}, and at most {}",
-            allowed.end()
+
+    let highest = previous.max(ClusterVersion::V3_7);
+    let target = parse(&request.version).filter(|target| (previous..=highest).contains(target));
+    let Some(target) = target else {
+        let message = format!(
+            "etch: the version must be at least the current {previous}, and at most {highest}"
         );
-        Error::new(GrpcCode::InvalidArgument, text)
-    })?;
+        return Err(Error::new(GrpcCode::InvalidArgument, message));
+    };
     if running.is_some() {
         return Err(refusal(target, "a downgrade is in progress; run `etcdctl downgrade cancel`"));
     }
+
+    // The first check finds v2 data that has raced with an earlier raise, and the second check data
+    // that has raced with this one.
     check_stranded_v2_data(call.handle()).await?;
     if previous < target {
         check_raise(call.handle(), target).await?;
@@ -132,19 +154,26 @@ pub(crate) async fn raise(
             check_stranded_v2_data(call.handle()).await?;
         }
     }
-    let (name, mut consequences) = (format!("{}.{}", target.major, target.minor), Vec::new());
+
+    Ok(RaiseVersionResponse {
+        previous: previous.to_string(),
+        version: target.to_string(),
+        consequences: consequences(previous, target),
+    })
+}
+
+/// Describes for the operator what no longer works after a raise.
+fn consequences(previous: ClusterVersion, target: ClusterVersion) -> Vec<String> {
+    let mut consequences = Vec::new();
     if previous < target {
+        let name = format!("{}.{}", target.major, target.minor);
         consequences
             .push(format!("etcd before {name} can neither join nor open the data directories"));
     }
     if previous.has_v2() && !target.has_v2() {
         consequences.push("v2 writes are refused".to_owned());
     }
-    Ok(RaiseVersionResponse {
-        previous: previous.to_string(),
-        version: target.to_string(),
-        consequences,
-    })
+    consequences
 }
 
 /// Fails if v2 data exists at a cluster version that rejects v2 writes, and so also v2 deletes.
@@ -169,6 +198,7 @@ async fn has_v2_data(handle: &Handle) -> bool {
     handle.with_machine(|machine| apply::has_v2_data(machine.v2())).await
 }
 
+/// Fails unless the data and all other members are ready for `target`.
 async fn check_raise(handle: &Handle, target: ClusterVersion) -> Result<()> {
     if !target.has_v2() && has_v2_data(handle).await {
         let reason = "v2 keys, users or roles exist; copy the keys with `etcdutl v2-to-v3`, then delete all of them";
@@ -176,18 +206,20 @@ async fn check_raise(handle: &Handle, target: ClusterVersion) -> Result<()> {
     }
 
     let connected = handle.transport().connected_peers();
-    for member in handle.membership().members.values().filter(|it| it.id != handle.local()) {
+    for member in handle.membership().members.values() {
+        if member.id == handle.local() {
+            continue;
+        }
+
         // A member that is down may be about to start with another release.
-        let problem = match handle.release_of(member.id).filter(|_| connected.contains(&member.id))
-        {
-            Some(release) if release.supports(target) => continue,
-            Some(release) => format!("runs {release}; upgrade it"),
-            None => "is not connected; start or remove it".to_owned(),
+        let is_connected = connected.contains(&member.id);
+        let problem = match handle.release_of(member.id) {
+            Some(release) if is_connected && release.supports(target) => continue,
+            Some(release) if is_connected => format!("runs {release}; upgrade it"),
+            _ => "is not connected; start or remove it".to_owned(),
         };
-        return Err(refusal(
-            target,
-            &format!("member {} {problem}, and try again", member.label()),
-        ));
+        let reason = format!("member {} {problem}, and try again", member.label());
+        return Err(refusal(target, &reason));
     }
     Ok(())
 }
@@ -201,11 +233,13 @@ async fn set(call: &mut Call, version: ClusterVersion) -> Result<()> {
 /// Returns the cluster version, and the target of a downgrade in progress.
 async fn versions(handle: &Handle) -> Result<(ClusterVersion, Option<ClusterVersion>)> {
     handle.linearize().await?;
-    let (current, running) =
-        handle.with_machine(|it| (it.cluster_version(), it.downgrade_target())).await;
+    let (current, running) = handle
+        .with_machine(|machine| (machine.cluster_version(), machine.downgrade_target()))
+        .await;
     Ok((current.ok_or(EtcdError::ClusterVersionUnavailable)?, running))
 }
 
+/// Parses a version with or without its patch number.
 fn parse(text: &str) -> Option<ClusterVersion> {
     ClusterVersion::parse(text).or_else(|| ClusterVersion::parse(&format!("{text}.0")))
 }

@@ -28,19 +28,24 @@ pub(super) fn add(
             Entry::Folder { .. } => None,
         })
         .collect();
-    let authors = handle.authors_of(series, rows.iter().map(|(.., it)| it.mod_revision))?;
+    let authors =
+        handle.authors_of(series, rows.iter().map(|(.., message)| message.mod_revision))?;
+
     let began = Instant::now();
     for ((row, has_match, message), author) in rows.into_iter().zip(authors) {
-        Authorship {
-            unix_ms: message.unix_ms,
-            cause: message.cause,
-            user: message.user,
-            certificate: message.certificate,
-            address: message.address,
-        } = author;
+        let Authorship { unix_ms, cause, user, certificate, address } = author;
+        message.unix_ms = unix_ms;
+        message.cause = cause;
+        message.user = user;
+        message.certificate = certificate;
+        message.address = address;
+
         if message.lease != 0 {
-            message.ttl = handle.lease_seconds(LeaseId(message.lease)).map_or(0, |it| it.max(1));
+            let seconds = handle.lease_seconds(LeaseId(message.lease));
+            message.ttl = seconds.map_or(0, |seconds| seconds.max(1));
         }
+
+        // A value with a match already has an excerpt, from around that match.
         if !has_match {
             message.excerpt = beginning(handle, row, began).unwrap_or_default();
         }
@@ -48,6 +53,7 @@ pub(super) fn add(
     Ok(())
 }
 
+/// Returns the beginning of a value, unless it is on disk and [`LOAD_BUDGET`] is spent.
 fn beginning(handle: &Handle, row: &Row<'_>, began: Instant) -> Option<Bytes> {
     let cut = |value: &[u8]| Bytes::copy_from_slice(browse::excerpt(value, 0));
     match (row.fields().value.in_memory(), row) {

@@ -12,8 +12,11 @@ pub(crate) async fn events(
     call: &mut Call,
     request: pb::EventsRequest,
 ) -> Result<pb::EventsResponse> {
-    let (rights, is_v2) = (Rights::of(call, request.v2).await?, request.v2);
-    let (own, prefix) = (rights.clone(), request.prefix.clone());
+    let is_v2 = request.v2;
+    let rights = Rights::of(call, is_v2).await?;
+
+    let own = rights.clone();
+    let prefix = request.prefix.clone();
     let is_wanted = move |touched: Touched<'_>| {
         let (key, is_in_view) = match touched {
             Touched::Key(key) => (key, key.starts_with(&prefix) && own.may_read(key)),
@@ -23,9 +26,12 @@ pub(crate) async fn events(
                 (key, shared.is_some_and(|span| own.may_read_part_of(&span)))
             }
         };
+
+        // As with a v2 get, a hidden key is shown if the request names it.
         is_in_view && (!is_v2 || key == prefix || own.lists_in_v2(&prefix, key))
     };
     let response = call.handle().events(request, is_wanted).await?;
+
     if !response.events.is_empty() {
         rights.confirm(call, is_v2).await?;
     }

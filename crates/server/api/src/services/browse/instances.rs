@@ -45,6 +45,8 @@ impl Api {
     ) -> Result<String> {
         let (from, until) = layout.range(&service);
         let span = Span { from: from.clone().into(), until: Some(until.clone().into()) };
+
+        // This request does not pass through `Api::begin`, so it writes its own audit record.
         let mut call = Call::new(Arc::clone(self), caller);
         let readable = readable(&mut call, &span).await;
         if let Some(audit) = self.audit() {
@@ -61,14 +63,20 @@ impl Api {
         }
         let mut readers = vec![Reader::of_v3(&self.handle, readable?)];
 
+        // If v2 refuses the client, an empty result could be wrong. So it becomes an error, unless
+        // v2 is known to have no such keys.
         let mut v2_refusal = None;
         if layout.is_also_in_v2() && call.caller.v2 != V2Access::Off {
             match Rights::of(&mut call, true).await {
                 Ok(rights) if rights.may_read_part_of(&span) => {
                     readers.push(Reader::of_v2(&self.handle, rights));
                 }
-                _ if matches!(v2_names::is_used(&mut call, &span.from).await, Ok(false)) => {}
-                _ => v2_refusal = Some(Error::new(GrpcCode::PermissionDenied, V2_REFUSED)),
+                _ => {
+                    let is_used = v2_names::is_used(&mut call, &span.from).await;
+                    if is_used != Ok(false) {
+                        v2_refusal = Some(Error::new(GrpcCode::PermissionDenied, V2_REFUSED));
+                    }
+                }
             }
         }
 
@@ -91,9 +99,11 @@ impl Api {
     }
 }
 
+/// Returns the v3 keys that the client may read, and fails if they include nothing of `wanted`.
 async fn readable(call: &mut Call, wanted: &Span) -> Result<Vec<Span>> {
     call.handle().linearize().await?;
     call.accept_password().await?;
+
     let rights = Rights::of(call, false).await?;
     if rights.may_read_part_of(wanted) {
         Ok(rights.readable)
@@ -109,14 +119,18 @@ async fn readable(call: &mut Call, wanted: &Span) -> Result<Vec<Span>> {
 /// The keys have more than 16 MiB.
 pub fn instance_counts(handle: &Handle) -> Result<InstanceCounts> {
     let mut reader = Reader::of_v3(handle, vec![Span::below(b"")]);
+
+    // Each service has one key that ends with a slash. Its value is the service's name.
     let mut services = Vec::new();
     reader.each(Span::below(STATUS_PREFIX.as_bytes()), |key, name| {
         if let Some(key) = key[STATUS_PREFIX.len()..].strip_suffix(b"/") {
-            services.push([key, name].map(|it| String::from_utf8_lossy(it).into_owned()));
+            services.push([key, name].map(|bytes| String::from_utf8_lossy(bytes).into_owned()));
         }
     })?;
+
     let mut counts = InstanceCounts::new();
     for [service_key, name] in services {
+        // An instance that is found under several states counts once, for the first of them.
         let mut states = BTreeMap::new();
         let service = Zone::new(&service_key, "");
         for state in State::ALL {
@@ -128,8 +142,12 @@ pub fn instance_counts(handle: &Handle) -> Result<InstanceCounts> {
                 }
             })?;
         }
+
+        // A DNS name has at most 253 characters.
         let count = counts.entry(format!("{name:.253}")).or_default();
-        states.into_values().for_each(|state| count[state as usize] += 1);
+        for state in states.into_values() {
+            count[state as usize] += 1;
+        }
     }
     Ok(counts)
 }
@@ -138,6 +156,7 @@ pub fn instance_counts(handle: &Handle) -> Result<InstanceCounts> {
 struct Reader {
     source: Locked,
     readable: Vec<Span>,
+    /// The size of all keys and values that were read so far.
     bytes: usize,
 }
 
@@ -152,6 +171,7 @@ impl Reader {
         Self { source, readable: rights.readable, bytes: 0 }
     }
 
+    /// Passes each readable key of `span` to `visit`, with its value.
     fn each(&mut self, mut span: Span, mut visit: impl FnMut(&[u8], &[u8])) -> Result<()> {
         let view = View { source: &self.source, readable: &self.readable };
         loop {
@@ -162,10 +182,12 @@ impl Reader {
                 self.bytes += row.key.len() + row.value.size();
                 visit(row.key, row.value.in_memory().unwrap_or_default());
             }
+
             if self.bytes > READ_MAX_BYTES {
                 let message = "etch: the instances exceed 16 MiB; name a single service";
                 return Err(Error::new(GrpcCode::InvalidArgument, message));
             }
+
             let Some(next) = page.next else { return Ok(()) };
             span.from = next;
         }

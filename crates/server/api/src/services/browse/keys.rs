@@ -30,7 +30,8 @@ enum Length {
     AllKeys,
 }
 
-/// A store of this member. Each step holds the lock on it.
+/// The v2 or the v3 store of this member. It is locked for each step of a scan, and writes can run
+/// between the steps.
 pub(super) struct Locked {
     pub(super) handle: Handle,
     pub(super) is_v2: bool,
@@ -44,6 +45,7 @@ impl Locked {
             let series = if self.is_v2 { Series::V2 } else { Series::V3 };
             details::add(&self.handle, series, &page.entries, &mut entries)?;
         }
+
         let next = page.next.unwrap_or_default().into();
         Ok(pb::Page { entries, next, searched: number(page.searched) })
     }
@@ -61,8 +63,11 @@ impl Source for Locked {
     }
 
     fn count(&self, span: &Span) -> Option<u64> {
-        (!self.is_v2)
-            .then(|| self.handle.with_machine_blocking(|machine| machine.store().count(span)))?
+        // The keys of the v2 store can only be counted one by one.
+        if self.is_v2 {
+            return None;
+        }
+        self.handle.with_machine_blocking(|machine| machine.store().count(span))
     }
 
     fn load(&self, latest: &Latest) -> Option<Pair> {
@@ -80,12 +85,16 @@ pub(crate) async fn children(call: &mut Call, request: pb::ChildrenRequest) -> R
             return Err(Error::new(GrpcCode::InvalidArgument, message));
         }
     };
+
     scan(call, request.v2, Length::OnePage, move |view| {
         let mut page =
             view.children(&request.prefix, separator, &request.from, size, &lasts(BUDGET_DEFAULT));
-        // The keys of a v2 directory can only be counted one by one.
-        let (adds_up, has_time) = (request.v2 || !request.skips_sizes, lasts(TOTALS_BUDGET));
+
+        // v2 ignores `skips_sizes`, because the keys of a directory can only be counted one by one.
+        let adds_up = request.v2 || !request.skips_sizes;
+        let has_time = lasts(TOTALS_BUDGET);
         view.add_totals(&mut page, &|| adds_up && has_time());
+
         view.source.message(page, size, request.with_details)
     })
     .await?
@@ -96,14 +105,18 @@ pub(crate) async fn find(call: &mut Call, request: pb::FindRequest) -> Result<pb
     let size = page_size(request.limit, request.with_values);
     let budget = u64::try_from(request.budget_ms).ok().filter(|ms| *ms > 0);
     let budget = budget.map_or(BUDGET_DEFAULT, Duration::from_millis).min(BUDGET_MAX);
+
+    // Without a pattern every key matches, so the scan ends as soon as the page is full.
     let length = if request.pattern.is_empty() { Length::OnePage } else { Length::AllKeys };
     scan(call, request.v2, length, move |view| {
-        let options = PatternOptions { is_regex, ignores_case, searches_values };
-        let pattern =
-            (!request.pattern.is_empty()).then(|| Pattern::new(&request.pattern, options));
-        let pattern = pattern
-            .transpose()
-            .map_err(|error| Error::new(GrpcCode::InvalidArgument, format!("etch: {error}")))?;
+        let pattern = if request.pattern.is_empty() {
+            None
+        } else {
+            let options = PatternOptions { is_regex, ignores_case, searches_values };
+            let invalid = |error| Error::new(GrpcCode::InvalidArgument, format!("etch: {error}"));
+            Some(Pattern::new(&request.pattern, options).map_err(invalid)?)
+        };
+
         let span = Span::below(&request.prefix).starting_at(&request.from);
         let page = view.find(&span, pattern.as_ref(), size, &lasts(budget));
         view.source.message(page, size, request.with_details)
@@ -130,6 +143,7 @@ pub(crate) async fn summary(
                 machine.store().current_revision().0
             }
         });
+
         let span = Span::below(&request.prefix).starting_at(&request.from);
         let (totals, next) = view.totals(&span, &lasts(BUDGET_DEFAULT));
         let next = next.unwrap_or_default().into();
@@ -153,6 +167,7 @@ async fn scan<R: Send + 'static>(
 ) -> Result<R> {
     catch_up(call).await?;
     let rights = Rights::of(call, is_v2).await?;
+
     let source = Locked { handle: call.handle().clone(), is_v2, shows_hidden: rights.shows_hidden };
     let readable = rights.readable.clone();
     let worker = match length {
@@ -160,6 +175,7 @@ async fn scan<R: Send + 'static>(
         Length::AllKeys => &call.api.browsing.scans,
     };
     let result = worker.run(move || read(&View { source: &source, readable: &readable })).await?;
+
     rights.confirm(call, is_v2).await?;
     Ok(result)
 }
@@ -176,8 +192,12 @@ fn page_size(limit: i64, with_values: bool) -> PageSize {
 }
 
 fn entry_messages(entries: &[Entry], size: PageSize) -> Vec<pb::PageEntry> {
-    let now = number(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos());
-    let entry = |entry: &Entry| match entry {
+    let now_ns = number(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos());
+    entries.iter().map(|entry| entry_message(entry, size, now_ns)).collect()
+}
+
+fn entry_message(entry: &Entry, size: PageSize, now_ns: i64) -> pb::PageEntry {
+    match entry {
         Entry::Folder { prefix, totals, is_partial } => pb::PageEntry {
             key: Bytes::copy_from_slice(prefix),
             is_folder: true,
@@ -191,19 +211,21 @@ fn entry_messages(entries: &[Entry], size: PageSize) -> Vec<pb::PageEntry> {
             let value = row.value.in_memory();
             let excerpt =
                 value.zip(found.as_ref()).map(|(value, at)| browse::excerpt(value, at.start));
-            let value = value.filter(|_| size.with_values);
+            let value = if size.with_values { value } else { None };
+
+            // The TTL 0 means that a key never expires, so an expiring key has at least 1.
+            let ttl = row.expiration.map_or(0, |at| v2store::time::ttl_seconds(at, now_ns).max(1));
             pb::PageEntry {
                 key: Bytes::copy_from_slice(row.key),
                 is_folder: row.is_directory,
                 bytes: number(row.value.size()),
                 mod_revision: row.mod_revision,
                 lease: row.lease,
-                ttl: row.expiration.map_or(0, |at| v2store::time::ttl_seconds(at, now).max(1)),
+                ttl,
                 value: Bytes::copy_from_slice(value.unwrap_or_default()),
                 excerpt: Bytes::copy_from_slice(excerpt.unwrap_or_default()),
                 ..pb::PageEntry::default()
             }
         }
-    };
-    entries.iter().map(entry).collect()
+    }
 }

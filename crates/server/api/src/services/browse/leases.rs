@@ -21,12 +21,15 @@ const CONTENDERS_MAX: usize = 5000;
 /// Number of leases and keys after which a scan releases the lock on the store, between two leases.
 const STEP_KEYS: usize = 1024;
 
+/// Lists one page of the leases whose keys the user may all read.
 pub(crate) async fn leases(
     call: &mut Call,
     request: pb::LeasesRequest,
 ) -> Result<pb::LeasesResponse> {
     catch_up(call).await?;
     let rights = Rights::of(call, false).await?;
+
+    // One lease more than a page is collected, to learn whether a next page exists.
     let mut found = Vec::new();
     let after = (request.after != 0).then_some(LeaseId(request.after));
     visit(call, after, |machine, id, lease| {
@@ -45,6 +48,8 @@ pub(crate) async fn leases(
     })
     .await;
     let next = if found.len() > LEASES_MAX { found[LEASES_MAX - 1].id } else { 0 };
+
+    // Only the leader knows the remaining TTLs. A lease may have expired since the scan.
     let mut leases = Vec::new();
     for entry in found.into_iter().take(LEASES_MAX) {
         match call.handle().lease_time_to_live(LeaseId(entry.id), false).await {
@@ -52,6 +57,7 @@ pub(crate) async fn leases(
             left => leases.push(pb::LeaseEntry { ttl: left?.ttl_seconds, ..entry }),
         }
     }
+
     rights.confirm(call, false).await?;
     Ok(pb::LeasesResponse { leases, next })
 }
@@ -61,14 +67,18 @@ pub(crate) async fn leases(
 pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<pb::LocksResponse> {
     catch_up(call).await?;
     let rights = Rights::of(call, false).await?;
+
+    // One contender more than the limit is collected, to learn whether the list is cut.
     let mut found = Vec::new();
     visit(call, None, |machine, id, _| {
-        let suffix = format!("/{:x}", id.0);
+        let suffixes = key_suffixes(id);
         let leases = machine.leases();
         let contenders = leases.keys(id).filter_map(|key| {
-            let name = key.strip_suffix(suffix.as_bytes())?;
-            let is_wanted = key.starts_with(&request.prefix) && rights.may_read(key);
-            let latest = machine.store().latest(key).filter(|_| is_wanted)?;
+            let name = suffixes.iter().find_map(|suffix| key.strip_suffix(suffix.as_bytes()))?;
+            if !key.starts_with(&request.prefix) || !rights.may_read(key) {
+                return None;
+            }
+            let latest = machine.store().latest(key)?;
             Some((key.slice_ref(name), latest.clone()))
         });
         found.extend(contenders.take(CONTENDERS_MAX + 1 - found.len()));
@@ -77,13 +87,24 @@ pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<
     .await;
     let is_cut = found.len() > CONTENDERS_MAX;
     found.truncate(CONTENDERS_MAX);
+
     let handle = call.handle().clone();
     let mut locks = call.api.browsing.pages.run(move || queues(&handle, found)).await?;
-    for lock in locks.iter_mut().filter(|lock| !rights.may_read(&lock.blocker)) {
-        lock.blocker = Bytes::new();
+
+    // The user learns that a lock is blocked, but not by a key that the user may not read.
+    for lock in &mut locks {
+        if !rights.may_read(&lock.blocker) {
+            lock.blocker = Bytes::new();
+        }
     }
+
     rights.confirm(call, false).await?;
     Ok(pb::LocksResponse { locks, is_cut })
+}
+
+/// Returns the endings that the key of a contender with this lease may have.
+fn key_suffixes(LeaseId(id): LeaseId) -> Vec<String> {
+    vec![format!("/{id:x}")]
 }
 
 /// Groups contenders by the names of their locks. Blocks while it reads values from the database.
@@ -99,6 +120,7 @@ fn queues(handle: &Handle, contenders: Vec<(Bytes, Latest)>) -> Vec<pb::LockQueu
             excerpt,
         });
     }
+
     let queue = |(name, mut contenders): (Bytes, Vec<pb::Contender>)| {
         contenders.sort_by_key(|contender| contender.create_revision);
         let first = contenders[0].create_revision;
@@ -116,15 +138,20 @@ fn queues(handle: &Handle, contenders: Vec<(Bytes, Latest)>) -> Vec<pb::LockQueu
 /// Returns the oldest key under a lock's name, if it was created before `revision`. Clients wait for
 /// every such key, whether or not it belongs to the lock.
 fn older_key(machine: &Machine, name: &[u8], revision: i64) -> Option<Bytes> {
-    let [from, until] = [b"/", b"0"].map(|end| [name, end].concat());
-    let mut oldest = (revision, None);
+    // `0` follows `/` in ASCII, so this range has exactly the keys with the prefix `NAME/`.
+    let from = [name, b"/"].concat();
+    let until = [name, b"0"].concat();
+
+    let mut oldest_key = None;
+    let mut oldest_revision = revision;
     machine.store().scan_latest(&from, Some(&until), CONTENDERS_MAX, |latest| {
         let KvView { key, create_revision, .. } = latest.without_value();
-        if create_revision.0 < oldest.0 {
-            oldest = (create_revision.0, Some(key));
+        if create_revision.0 < oldest_revision {
+            oldest_key = Some(key);
+            oldest_revision = create_revision.0;
         }
     });
-    oldest.1.map(Bytes::copy_from_slice)
+    oldest_key.map(Bytes::copy_from_slice)
 }
 
 /// Passes the leases after `after` to `wants_more` until it returns false, and lets others run
@@ -135,6 +162,7 @@ async fn visit(
     mut wants_more: impl FnMut(&Machine, LeaseId, &lease::Lease) -> bool,
 ) {
     loop {
+        // A step returns the lease after which to continue, or `None` at the end.
         after = call
             .handle()
             .with_machine(|machine| {
@@ -143,7 +171,8 @@ async fn visit(
                     seen += 1 + machine.leases().attached(id);
                     if !wants_more(machine, id, lease) {
                         break;
-                    } else if seen >= STEP_KEYS {
+                    }
+                    if seen >= STEP_KEYS {
                         return Some(id);
                     }
                 }
@@ -153,6 +182,7 @@ async fn visit(
         if after.is_none() {
             return;
         }
+
         tokio::task::yield_now().await;
     }
 }

@@ -14,10 +14,15 @@ use super::{catch_up, number};
 use crate::call::Call;
 use crate::error::{Error, Result};
 
+/// Reports the state of all members, with findings. The survey is repeated until the examination
+/// has a final result.
 pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb::MembersResponse> {
-    let (mut examination, began) = (Examination::default(), Instant::now());
+    let mut examination = Examination::default();
+    let began = Instant::now();
     loop {
         let (mut cluster, mut observed) = survey(call.handle()).await;
+
+        // Only root may see the names of keys and writers.
         if call.still_may(|may| may.root()).is_err() {
             for observation in observed.values_mut() {
                 observation.report = observation.report.take().map(Report::without_names);
@@ -40,12 +45,17 @@ async fn survey(handle: &Handle) -> (pb::MembersResponse, BTreeMap<u64, Observat
         })
         .await;
     let responses = join_all(members.values().map(|member| observe(handle, member))).await;
-    let (mut states, mut observed) = (Vec::new(), BTreeMap::new());
+
+    let mut states = Vec::new();
+    let mut observed = BTreeMap::new();
     for (member, (state, observation)) in members.values().cloned().zip(responses) {
+        if let Some(observation) = observation {
+            observed.insert(member.id.0, observation);
+        }
+
         // An alarm applies to all members if it names no member or a removed one.
         let concerns = |id: u64| id == member.id.0 || members.keys().all(|known| known.0 != id);
         let alarms = own.alarms.iter().filter(|alarm| concerns(alarm.member_id));
-        observed.extend(observation.map(|it| (member.id.0, it)));
         states.push(pb::MemberState {
             id: member.id.0,
             alarms: alarms.map(|alarm| alarm.alarm().as_str_name().to_owned()).collect(),
@@ -56,13 +66,14 @@ async fn survey(handle: &Handle) -> (pb::MembersResponse, BTreeMap<u64, Observat
             ..state
         });
     }
+
     let cluster = pb::MembersResponse {
         members: states,
         cluster_id: own.cluster_id.0,
         local: own.member_id.0,
         revision: own.revision.0,
         compacted_revision: compacted_revision.0,
-        cluster_version: own.cluster_version.map(|it| it.to_string()).unwrap_or_default(),
+        cluster_version: own.cluster_version.map(|version| version.to_string()).unwrap_or_default(),
         unix_ms: unix_ms(SystemTime::now()),
         certificates: handle.certificates().own.into_iter().map(certificate).collect(),
         ..pb::MembersResponse::default()
@@ -70,6 +81,7 @@ async fn survey(handle: &Handle) -> (pb::MembersResponse, BTreeMap<u64, Observat
     (cluster, observed)
 }
 
+/// Asks one member for its state. There is no observation if nothing responds at its address.
 async fn observe(
     handle: &Handle,
     member: &membership::Member,
@@ -80,17 +92,26 @@ async fn observe(
         Err(silence) => return (silent(&silence), None),
     };
     let received_ms = unix_ms(SystemTime::now());
+
+    // The member has read its clock at some moment between the request and the response, so the
+    // offset is known only as a range.
+    let clock_offset_ms =
+        status.unix_ms.map(|ms| ms.saturating_sub(received_ms)..=ms.saturating_sub(sent_ms));
     let gap = "it runs Go's etcd, whose peer port does not report its state";
     let observation = Observation {
         cluster_id: status.cluster_id.map(|id| id.0),
-        clock_offset_ms: status
-            .unix_ms
-            .map(|ms| ms.saturating_sub(received_ms)..=ms.saturating_sub(sent_ms)),
+        clock_offset_ms,
         report: status.report.clone(),
         gap: if status.report.is_none() { gap.to_owned() } else { String::new() },
     };
-    let state = handle.is_status_of(member, &status).then(|| responding(status));
-    (state.unwrap_or_default(), Some(observation))
+
+    // Another server may respond at the member's address. Its state is not the member's.
+    let state = if handle.is_status_of(member, &status) {
+        responding(status)
+    } else {
+        pb::MemberState::default()
+    };
+    (state, Some(observation))
 }
 
 pub(crate) async fn make_leader(
@@ -99,14 +120,18 @@ pub(crate) async fn make_leader(
 ) -> Result<pb::MakeLeaderResponse> {
     // The target may have been promoted a moment ago.
     catch_up(call).await?;
-    let (handle, target) = (call.handle(), NodeId(request.id));
+
+    let handle = call.handle();
+    let target = NodeId(request.id);
     let member = handle.membership().members.get(&target).cloned();
     let member = member.ok_or(EtcdError::MemberNotFound)?;
     if member.is_learner {
         let text = "etch: a learner cannot lead; promote it first";
         return Err(Error::new(GrpcCode::FailedPrecondition, text));
     }
-    // The leader would take no writes while it waits for a member that is down.
+
+    // The leader would take no writes while it waits for a member that is down, so the target is
+    // checked first.
     let error = match handle.status_of(&member).await {
         Ok(status) if handle.is_status_of(&member, &status) => None,
         Ok(_) => Some("another server responds at its address".to_owned()),
@@ -116,6 +141,7 @@ pub(crate) async fn make_leader(
         let text = format!("etch: the member is not responding, so it cannot lead: {error}");
         return Err(Error::new(GrpcCode::FailedPrecondition, text));
     }
+
     handle.make_leader(target).await?;
     Ok(pb::MakeLeaderResponse {})
 }

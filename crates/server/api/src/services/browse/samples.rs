@@ -12,6 +12,7 @@ use crate::error::Result;
 
 /// Time between two calls of [`Api::record`].
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// One hour of samples. Beyond that, the oldest is dropped.
 const SAMPLES_MAX: usize = 1800;
 
 /// Samples in the order of their times.
@@ -21,10 +22,13 @@ pub(super) struct Samples(Mutex<VecDeque<pb::Sample>>);
 impl Samples {
     fn push(&self, sample: pb::Sample) {
         let mut samples = self.0.lock();
-        // After the clock was set back, the newest samples seem to be from the future.
+
+        // After the clock was set back, the newest samples seem to be from the future. They are
+        // dropped, so that the samples stay in order.
         while samples.back().is_some_and(|last| last.time_ms >= sample.time_ms) {
             samples.pop_back();
         }
+
         if samples.len() == SAMPLES_MAX {
             samples.pop_front();
         }
@@ -33,10 +37,12 @@ impl Samples {
 
     fn after(&self, time_ms: i64) -> Vec<pb::Sample> {
         let samples = self.0.lock();
-        let first = samples.partition_point(|sample| sample.time_ms <= time_ms);
-        // A client whose last sample is from the future gets all of them again.
+
+        // A client whose last sample is from the future gets all samples again.
         let is_future = samples.back().is_some_and(|last| last.time_ms < time_ms);
-        samples.range(if is_future { 0 } else { first }..).copied().collect()
+        let first =
+            if is_future { 0 } else { samples.partition_point(|sample| sample.time_ms <= time_ms) };
+        samples.range(first..).copied().collect()
     }
 }
 

@@ -11,19 +11,22 @@ use crate::call::Call;
 use crate::error::{Error, Result};
 
 pub(crate) async fn space(call: &mut Call, request: SpaceRequest) -> Result<SpaceResponse> {
+    // The permission check takes a range as in a request, where `\0` stands for an open end.
     let Span { from: first_key, until } = Span::below(&request.prefix);
     let first_key = if first_key.is_empty() { vec![0] } else { first_key };
     let end = until.unwrap_or_else(|| vec![0]);
     catch_up(call).await?;
     call.authorize(|may| may.read(&first_key, &end)).await?;
 
-    // All pages show one revision, so that a busy key is live exactly once. Only committed rows have
-    // their place in a page, and an earlier page may have come from another member.
+    // All pages show one revision, so that a busy key counts as live exactly once.
     let last = if request.revision > 0 {
         Revision(request.revision)
     } else {
         call.handle().current_revision()
     };
+
+    // A page has only rows that are committed to the database. That must include the rows up to
+    // `last`, even if an earlier page has come from another member.
     call.handle().wait_committed().await?;
 
     let from = request
@@ -32,12 +35,8 @@ pub(crate) async fn space(call: &mut Call, request: SpaceRequest) -> Result<Spac
         .unwrap_or_default();
     let grouping = if request.by_writer { Grouping::Writer } else { Grouping::Key };
     let handle = call.handle().clone();
-    let page = call
-        .api
-        .browsing
-        .scans
-        .run(move || handle.space_page(&request.prefix, from, last, grouping))
-        .await?;
+    let read = move || handle.space_page(&request.prefix, from, last, grouping);
+    let page = call.api.browsing.scans.run(read).await?;
     let page = page.map_err(|error| {
         Error::new(GrpcCode::Internal, format!("etch: read the database: {error}"))
     })?;

@@ -13,7 +13,7 @@ use types::error::GrpcCode;
 
 use super::catch_up;
 use super::keys::Locked;
-use super::rights::Rights;
+use super::rights::{Rights, has_hidden_name};
 use crate::call::{Call, V2Access};
 use crate::error::{Error, Result};
 
@@ -39,11 +39,13 @@ pub(super) async fn check_hidden(call: &mut Call, folder: &[u8]) -> Result<pb::S
 
     let span = Span::below(folder);
     let source = Locked { handle: call.handle().clone(), is_v2: true, shows_hidden: true };
+
+    // Only the names under `folder` count, not those in `folder` itself.
     let read = move || {
         let mut has_hidden = false;
         for mut rest in readable.iter().filter_map(|readable| readable.overlap(&span)) {
             let mut visit = |row: Row<'_>| {
-                has_hidden |= row.fields().key[named_bytes..].windows(2).any(|it| it == b"/_");
+                has_hidden |= has_hidden_name(&row.fields().key[named_bytes..]);
             };
             while let Some(next) = source.scan(&rest, STEP_KEYS, &mut visit) {
                 rest.from = next;
@@ -51,6 +53,7 @@ pub(super) async fn check_hidden(call: &mut Call, folder: &[u8]) -> Result<pb::S
         }
         has_hidden
     };
+
     let has_hidden = Some(call.api.browsing.scans.run(read).await?);
     Ok(pb::SummaryResponse { has_hidden, ..pb::SummaryResponse::default() })
 }
@@ -75,16 +78,19 @@ fn name_of(folder: &[u8]) -> Result<&[u8]> {
     folder.strip_suffix(b"/").ok_or_else(invalid)
 }
 
+/// Fails unless the client may learn whether v2 uses `name`: it must be able to read everything
+/// under that name in v2, or something at or under that name in v3.
 async fn authorize(call: &mut Call, name: &[u8]) -> Result<()> {
     let below = |name: &[u8]| Span::below(&[name, b"/"].concat());
     let all = below(name);
     let covers_all = |readable: &Span| readable.overlap(&all).as_ref() == Some(&all);
-    if Rights::of(call, true).await.is_ok_and(|rights| rights.readable.iter().any(covers_all)) {
+    let v2_rights = Rights::of(call, true).await;
+    if v2_rights.is_ok_and(|rights| rights.readable.iter().any(covers_all)) {
         return Ok(());
     }
 
     // Without v3 auth everybody may read all of v3, which must not bypass the auth of v2. The root
-    // has no name to reveal.
+    // directory has no name to reveal.
     if !name.is_empty() && call.handle().auth_revision().is_none() && call.handle().is_v2_auth_on()
     {
         return Err(EtcdError::PermissionDenied.into());

@@ -29,22 +29,29 @@ impl Worker {
         read: impl FnOnce() -> R + Send + 'static,
     ) -> Result<R, EtcdError> {
         let (reply, result) = oneshot::channel();
+
+        // The job holds the client's share, because it stays queued even if the caller leaves.
         let share = match Client::current() {
             Some(client) => Some(client.acquire(Resource::Scans, 1).await?),
             None => None,
         };
         let job = move || {
             let _share = share;
-            drop((!reply.is_closed()).then(|| reply.send(read())));
+            if !reply.is_closed() {
+                drop(reply.send(read()));
+            }
         };
+
         self.queue()?.try_send(Box::new(job)).map_err(|_| EtcdError::RequestTooManyRequests)?;
         result.await.map_err(|_| EtcdError::Stopped)
     }
 
+    /// Returns the thread's queue, and starts the thread if necessary.
     fn queue(&self) -> Result<&SyncSender<Job>, EtcdError> {
         if let Some(queue) = self.0.get() {
             return Ok(queue);
         }
+
         // If two callers race here, the loser's queue is dropped, which ends its thread.
         let (queue, jobs) = sync_channel::<Job>(WAITING_MAX);
         let thread = std::thread::Builder::new().name("browse".to_owned());

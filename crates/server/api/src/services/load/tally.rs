@@ -18,6 +18,7 @@ const ROWS_MAX: usize = 1_000;
 const NAME_MAX_BYTES: usize = 128;
 /// A request weighs as much as this many bytes when rows are ranked.
 const REQUEST_WEIGHT: u64 = 1_024;
+/// Number of path segments in a prefix, if the request names none.
 const DEFAULT_DEPTH: usize = 2;
 
 pub(super) struct Tally {
@@ -41,11 +42,16 @@ impl Tally {
     }
 
     pub(super) fn add(&mut self, traffic: &Traffic<'_>) {
-        let address = traffic.address.map(|it| it.to_canonical().to_string()).unwrap_or_default();
-        let names = [traffic.user, &address, traffic.method].map(str::as_bytes);
-        let names = names.into_iter().chain([prefix(traffic.key, self.depth)]);
+        let address = traffic.address.map(|ip| ip.to_canonical().to_string()).unwrap_or_default();
+        let names = [
+            traffic.user.as_bytes(),
+            address.as_bytes(),
+            traffic.method.as_bytes(),
+            prefix(traffic.key, self.depth),
+        ];
+
+        let sums = [traffic.requests, traffic.received_bytes, traffic.sent_bytes];
         for (table, name) in self.tables.iter_mut().zip(names) {
-            let sums = [traffic.requests, traffic.received_bytes, traffic.sent_bytes];
             table.add(&name[..name.len().min(NAME_MAX_BYTES)], sums);
         }
     }
@@ -62,31 +68,40 @@ impl Table {
         if let Some(row) = self.rows.get_mut(name) {
             return add(row, sums);
         }
+
+        // A full table is cut to half its size, so that the sorting is rare.
         if self.rows.len() >= 2 * ROWS_MAX {
             self.rows = self.take_busiest().into_iter().collect();
         }
         self.rows.insert(name.to_vec(), sums);
     }
 
-    /// Empties the table and returns its busiest rows, leaving room for the "others" row.
+    /// Empties the table and returns its busiest rows, leaving room for the "others" row. The
+    /// remaining rows are added to that row.
     fn take_busiest(&mut self) -> Vec<(Vec<u8>, Sums)> {
         let mut rows = Vec::from_iter(std::mem::take(&mut self.rows));
         rows.sort_by_key(|(_, [requests, received, sent])| {
             Reverse(requests * REQUEST_WEIGHT + received + sent)
         });
-        rows.drain(rows.len().min(ROWS_MAX - 1)..)
-            .for_each(|(_, sums)| add(&mut self.others, sums));
+
+        let kept = rows.len().min(ROWS_MAX - 1);
+        for (_, sums) in rows.drain(kept..) {
+            add(&mut self.others, sums);
+        }
         rows
     }
 
     fn finish(mut self) -> Vec<Usage> {
-        let rows = self.take_busiest();
-        let others = (self.others != Sums::default()).then(|| (b"(others)".to_vec(), self.others));
+        let mut rows = self.take_busiest();
+        if self.others != Sums::default() {
+            rows.push((b"(others)".to_vec(), self.others));
+        }
+
         let usage = |(name, sums): (Vec<u8>, Sums)| {
             let [requests, received_bytes, sent_bytes] = sums.map(u64::cast_signed);
             Usage { name: name.into(), requests, received_bytes, sent_bytes }
         };
-        rows.into_iter().chain(others).map(usage).collect()
+        rows.into_iter().map(usage).collect()
     }
 }
 
@@ -94,9 +109,10 @@ fn add(row: &mut Sums, sums: Sums) {
     row.iter_mut().zip(sums).for_each(|(sum, more)| *sum += more);
 }
 
-/// Returns the first `depth` folders of a key, or as many as it has. A key in no folder is its own
-/// prefix.
+/// Returns the first `depth` directories of a key, or as many as it has. A key in no directory is
+/// its own prefix.
 fn prefix(key: &[u8], depth: usize) -> &[u8] {
+    // A leading slash does not end a directory.
     let ends = key.iter().enumerate().skip(1).filter(|(_, byte)| **byte == b'/');
     ends.take(depth).last().map_or(key, |(end, _)| &key[..=end])
 }
