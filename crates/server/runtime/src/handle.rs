@@ -77,7 +77,7 @@ pub(crate) struct Inner {
     pub(crate) pending: AtomicUsize,
     /// Connections for requests that this member forwards to the leader.
     pub(crate) calls: CallPool,
-    /// The same for renewals, which must not queue behind calls that wait for apply.
+    /// Like `calls`, for lease renewals, which must not queue behind calls that wait for apply.
     pub(crate) renewal_calls: CallPool,
     /// The client to which the work of this member and its peers is charged.
     pub(crate) own_client: Client,
@@ -88,7 +88,9 @@ pub(crate) struct Inner {
     pub(crate) syncs: SyncReadings,
     /// Held while a status request reads the archive, so that a hung store blocks only one thread.
     pub(crate) archive_check: Arc<tokio::sync::Mutex<()>>,
+    /// The membership problem that makes `/readyz` fail, if there is one.
     obstacle: watch::Sender<Option<String>>,
+    /// Whether the client ports still reject requests.
     is_starting: AtomicBool,
     /// Whether v2 requests bypass v3 auth, as with `--enable-v2=true`.
     pub(crate) is_v2_exempt: AtomicBool,
@@ -286,9 +288,10 @@ impl Handle {
     #[must_use]
     pub fn why_unready(&self) -> Option<String> {
         let is_starting = self.inner().is_starting.load(Ordering::Relaxed);
-        let starting =
-            is_starting.then(|| "waiting for a leader, and to catch up with it".to_owned());
-        self.inner().obstacle.borrow().clone().or(starting)
+        if let Some(obstacle) = &*self.inner().obstacle.borrow() {
+            return Some(obstacle.clone());
+        }
+        is_starting.then(|| "waiting for a leader, and to catch up with it".to_owned())
     }
 
     /// Whether this member is a learner without `--learner-serves-clients`.
@@ -328,7 +331,7 @@ impl Handle {
     }
 
     /// Returns the releases of all other members; `None` for one that this member has not heard
-    /// from. One that is down counts with the release that it ran.
+    /// from. For a member that is down, this is the release that it last ran.
     #[must_use]
     pub fn peer_releases(&self) -> Vec<Option<Release>> {
         let membership = self.membership();
@@ -343,12 +346,13 @@ impl Handle {
         if !releases.any_limited() {
             return None;
         }
+
         let membership = self.membership();
         let (member, release) = releases.without_v2(&membership)?;
         Some((member.clone(), release))
     }
 
-    /// Returns the version of etcd that clients are told.
+    /// Returns the version of etcd that this member reports to clients.
     #[must_use]
     pub fn client_version(&self) -> String {
         let own = self.options().client_version.unwrap_or(&self.options().server_version);
@@ -365,21 +369,29 @@ impl Handle {
     pub async fn leader_lost(&self) {
         let mut raft = self.inner.shared.raft.subscribe();
         loop {
-            let is_lost = raft.wait_for(|view| view.leader.is_none()).await.is_ok();
-            if !is_lost || !self.finds_leader().await {
+            if raft.wait_for(|view| view.leader.is_none()).await.is_err() {
+                return;
+            }
+
+            // An ordinary election also leaves this member without a leader for a moment.
+            if !self.finds_leader().await {
                 return;
             }
         }
     }
 
     /// Waits for the end of an election, and returns whether this member then has a leader. Gives
-    /// up three election timeouts after the last leader was lost, and at once if there was none.
+    /// up three election timeouts after the last leader was lost, and at once if this member has
+    /// never had one.
     pub async fn finds_leader(&self) -> bool {
         let Shared { raft, options, .. } = &*self.inner.shared;
         let mut views = raft.subscribe();
-        let time_limit = ELECTIONS_AWAITED * options.timing.election_timeout();
-        let deadline =
-            raft.leaderless_since().map_or_else(Instant::now, |at| (at + time_limit).into());
+        let timeout = ELECTIONS_AWAITED * options.timing.election_timeout();
+        let deadline = match raft.leaderless_since() {
+            Some(since) => (since + timeout).into(),
+            None => Instant::now(),
+        };
+
         let found = timeout_at(deadline, views.wait_for(|view| view.leader.is_some())).await;
         matches!(found, Ok(Ok(_)))
     }
@@ -438,7 +450,7 @@ impl Handle {
     pub async fn published(&self) {
         let mut published = self.inner.published.clone();
         if published.wait_for(|done| *done).await.is_err() {
-            // The member has stopped before that.
+            // The member has stopped first, so it will never be published.
             std::future::pending().await
         }
     }
@@ -533,9 +545,9 @@ impl Handle {
         self.stop().wait().await
     }
 
-    /// Waits for a time. Returns `false` if the member stops.
-    pub(crate) async fn sleep(&self, pause: Duration) -> bool {
-        tokio::time::timeout(pause, self.stopped()).await.is_err()
+    /// Sleeps for `duration`. Returns `false` if the member stops first.
+    pub(crate) async fn sleep(&self, duration: Duration) -> bool {
+        tokio::time::timeout(duration, self.stopped()).await.is_err()
     }
 
     /// Returns the executor of the steps. A request is cheapest if its connection runs there too.
@@ -556,10 +568,12 @@ impl Handle {
         &self.inner
     }
 
+    /// Returns the leader. If there is none, waits for one until `deadline`.
     pub(crate) async fn leader_by(&self, deadline: Instant) -> Result<NodeId, EtcdError> {
         if let Some(leader) = self.leader() {
             return Ok(leader);
         }
+
         let mut raft = self.inner.shared.raft.subscribe();
         let known = async {
             tokio::select! {
@@ -572,6 +586,7 @@ impl Handle {
         timeout_at(deadline, known).await.map_err(|_| EtcdError::Timeout)?
     }
 
+    /// Returns the deadline of a request that begins now.
     pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + self.inner.shared.options.timing.request_timeout()
     }

@@ -45,7 +45,7 @@ pub use peer_api::{hello, version_json};
 pub use requests::leases::LeaseTtl;
 pub use requests::prefix_limits::LimitError;
 pub use requests::proposals::ProposeReply;
-pub use requests::reads::{RangeChunk, RangeStream};
+pub use requests::range_stream::{RangeChunk, RangeStream};
 pub use requests::rows::PinnedRows;
 pub use requests::trail::{Sample, Stages, Trail};
 pub use threads::before_abort;

@@ -13,7 +13,7 @@ use member::message::Query;
 use member::steps::{Attributes, Setup, Steps};
 use member::{Options, Shared, SystemClock, Tuning};
 use membership::Member;
-use peers::{CallPool, Transport};
+use peers::{CallPool, Network, Transport};
 use tokio::sync::{Notify, mpsc};
 
 use crate::handle::Handle;
@@ -28,6 +28,8 @@ use crate::threads::{step_tasks, step_threads};
 /// How long shutdown waits for the archive store to accept the last entries. The next writer adds
 /// any that are missing.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often shutdown checks whether the threads of the archive have ended.
+const ARCHIVE_POLL: Duration = Duration::from_millis(4);
 /// How often shutdown checks whether a snapshot has been saved.
 const SNAPSHOT_POLL: Duration = Duration::from_millis(5);
 
@@ -51,7 +53,7 @@ pub struct Start {
     /// Whether v2 nodes are removed when their TTL expires.
     pub v2_expires: bool,
     /// How peers are reached.
-    pub network: peers::Network,
+    pub network: Network,
     /// Sizes of batches and queues.
     pub tuning: Tuning,
     /// The runtime for infrequent work: snapshots, the pipeline and calls to peers.
@@ -81,66 +83,62 @@ impl Node {
     /// The OS error when a thread cannot be started.
     pub fn start(start: Start) -> std::io::Result<Self> {
         let Start { options, booted, peers, peer_urls, name, client_urls, runtime, .. } = start;
-        let (local, cluster_id) = (booted.metadata.node_id, booted.metadata.cluster_id);
+        let local = booted.metadata.node_id;
+        let cluster_id = booted.metadata.cluster_id;
         let known: Vec<Member> = booted.machine.membership().members.values().cloned().collect();
-        let (version, timeout) =
-            (options.server_version.clone(), options.timing.election_timeout());
-        let transport = peers::Options::new(local, cluster_id, version, timeout, peer_urls);
-        let transport = peers::Options {
-            network: start.network,
-            // Without automatic membership, nothing would tell the operator how to resolve that.
-            fingerprint: booted
-                .stored
-                .known_fingerprint()
-                .filter(|_| options.policies.is_automatic),
-            archives: options.archive.is_some(),
-            removed: booted.stored.committed.removed.clone(),
-            ..transport
-        };
+        let transport = transport_options(&options, &booted, peer_urls, start.network);
         let calls = CallPool::new(Arc::clone(&transport.network.connector));
-        let duties =
-            duties::Settings { v2_enabled: start.v2_enabled, v2_expires: start.v2_expires };
-        let (attributes, clock) = (Attributes { name, client_urls }, Arc::new(SystemClock));
-        let setup = Setup { options, tuning: start.tuning, duties, attributes, clock };
+        let setup = Setup {
+            options,
+            tuning: start.tuning,
+            duties: duties::Settings { v2_enabled: start.v2_enabled, v2_expires: start.v2_expires },
+            attributes: Attributes { name, client_urls },
+            clock: Arc::new(SystemClock),
+        };
+
+        // The steps need the router, and the router needs the state that the steps share. So the
+        // router is created in a callback.
         let executor = Executor::start()?;
-        let (ask, asked) = mpsc::unbounded_channel();
+        let (query_sender, query_receiver) = mpsc::unbounded_channel();
         let (steps, (router, api)) = Steps::new(booted, setup, |shared| {
-            let (router, api) = connect(shared, transport, ask, executor, &runtime);
+            let (router, api) = connect(shared, transport, query_sender, executor, &runtime);
             (Arc::clone(&router) as _, (router, api))
         });
-        let (published, compacted) = (steps.duties.published(), steps.compact.finished());
+
+        let published = steps.duties.published();
+        let compacted = steps.compact.finished();
         let handle = Handle::new(&router, cluster_id, calls, published, compacted);
         api.attach(handle.clone());
         for peer in known.iter().chain(&peers).filter(|peer| peer.id != local) {
             router.transport.add_peer(peer.id, &peer.peer_urls);
         }
+
+        // Each step whose work is long or waits for the disk gets a thread.
+        let spawner = step_threads::Spawner { router: &router };
         let threads = vec![
-            step_threads::spawn("flusher", steps.flush, |it| &it.flush, &router)?,
-            step_threads::spawn("snapshots", steps.snapshots, |it| &it.snapshots, &router)?,
-            step_threads::spawn("compactor", steps.compact, |it| &it.compact, &router)?,
-            step_threads::spawn("watch-catch-up", steps.catch_up, |it| &it.catch_up, &router)?,
-            step_threads::spawn("v2-history", steps.v2_search, |it| &it.v2_search, &router)?,
-            step_threads::spawn("fetch", steps.fetch, |it| &it.fetch, &router)?,
-            step_threads::spawn("scrub", steps.scrub, |it| &it.scrub, &router)?,
+            spawner.spawn("flusher", steps.flush, |queues| &queues.flush)?,
+            spawner.spawn("snapshots", steps.snapshots, |queues| &queues.snapshots)?,
+            spawner.spawn("compactor", steps.compact, |queues| &queues.compact)?,
+            spawner.spawn("watch-catch-up", steps.catch_up, |queues| &queues.catch_up)?,
+            spawner.spawn("v2-history", steps.v2_search, |queues| &queues.v2_search)?,
+            spawner.spawn("fetch", steps.fetch, |queues| &queues.fetch)?,
+            spawner.spawn("scrub", steps.scrub, |queues| &queues.scrub)?,
         ];
         let mut archivers = Vec::new();
         if let Some((archive, bases)) = steps.archive {
-            archivers.push(step_threads::spawn_archiver(
-                "archive",
-                archive,
-                |it| &it.archive,
-                &router,
-            )?);
-            archivers.push(step_threads::spawn_archiver("bases", bases, |it| &it.bases, &router)?);
+            archivers.push(spawner.spawn_archiver("archive", archive, |queues| &queues.archive)?);
+            archivers.push(spawner.spawn_archiver("bases", bases, |queues| &queues.bases)?);
         }
+
+        // The steps on the request path share the executor with the connections.
         let tasks = vec![
             step_tasks::spawn_log(steps.log, &router),
             step_tasks::spawn_apply(steps.apply, &router),
-            step_tasks::spawn(steps.publish, |it| &it.publish, &router),
-            step_tasks::spawn(steps.duties, |it| &it.duties, &router),
+            step_tasks::spawn(steps.publish, |queues| &queues.publish, &router),
+            step_tasks::spawn(steps.duties, |queues| &queues.duties, &router),
             step_tasks::spawn_raft(steps.raft, &router),
         ];
-        runtime.spawn(queries::respond_to_all(handle.clone(), asked));
+        runtime.spawn(queries::respond_to_all(handle.clone(), query_receiver));
         Ok(Self { handle, api, tasks, threads, archivers })
     }
 
@@ -158,10 +156,12 @@ impl Node {
     /// Transfers the leadership if this member has it, then stops the steps and writes their
     /// pending data. Returns why the member stopped.
     pub async fn stop(mut self) -> StopReason {
+        // Both need the steps, which have already ended after a removal or a fatal error.
         if self.handle.stop().reason().is_none() {
             self.hand_over().await;
             self.finish_owed_snapshot().await;
         }
+
         self.handle.stop().begin(StopReason::Requested);
         for task in std::mem::take(&mut self.tasks) {
             task.await;
@@ -173,14 +173,19 @@ impl Node {
             }
         });
         drop(joined.await);
+
+        // The threads of the archive are not joined, because a hung store would block the shutdown.
         let deadline = Instant::now() + ARCHIVE_TIMEOUT;
         while !self.archivers.iter().all(JoinHandle::is_finished) && Instant::now() < deadline {
-            tokio::time::sleep(ARCHIVE_TIMEOUT / 500).await;
+            tokio::time::sleep(ARCHIVE_POLL).await;
         }
+
         self.handle.transport().stop().await;
         self.handle.stop().reason().unwrap_or(StopReason::Requested)
     }
 
+    /// Waits for the snapshot that follows a change of the cluster version.
+    ///
     /// An operator may change the cluster version, and at once replace this member by Go's etcd of
     /// that version. Without the snapshot that follows the change, Go would stop at an old entry.
     async fn finish_owed_snapshot(&self) {
@@ -199,6 +204,34 @@ impl Node {
     }
 }
 
+/// Returns the settings of the transport to the peers.
+fn transport_options(
+    options: &Options,
+    booted: &Booted,
+    peer_urls: Vec<String>,
+    network: Network,
+) -> peers::Options {
+    let defaults = peers::Options::new(
+        booted.metadata.node_id,
+        booted.metadata.cluster_id,
+        options.server_version.clone(),
+        options.timing.election_timeout(),
+        peer_urls,
+    );
+
+    // Peers with different fingerprints refuse each other. Without automatic membership, nothing
+    // would tell the operator how to resolve that.
+    let fingerprint =
+        if options.policies.is_automatic { booted.stored.known_fingerprint() } else { None };
+    peers::Options {
+        network,
+        fingerprint,
+        archives: options.archive.is_some(),
+        removed: booted.stored.committed.removed.clone(),
+        ..defaults
+    }
+}
+
 /// Creates the queues of the steps, and starts the transport to the peers.
 fn connect(
     shared: &Arc<Shared>,
@@ -207,28 +240,32 @@ fn connect(
     executor: Executor,
     runtime: &tokio::runtime::Handle,
 ) -> (Arc<Router>, Arc<NodeApi>) {
-    let (shared, queues) = (Arc::clone(shared), Arc::<Queues>::default());
+    let shared = Arc::clone(shared);
+    let queues = Arc::<Queues>::default();
     let stop = Stop::new(Arc::clone(&shared), Arc::clone(&queues));
     let removal = Arc::new(Removal::new(stop.clone(), runtime.clone()));
+
     let api =
         Arc::new(NodeApi::new(Arc::clone(&shared), Arc::clone(&queues), Arc::clone(&removal)));
     let transport = Transport::start(options, Arc::clone(&api) as _, runtime, &executor);
-    let damage_found = Notify::new();
-    // The step `Publish` takes back queued events.
-    let steps = Arc::clone(&queues);
-    let shares = crate::pools::create(shared.memory_limit_bytes(), move || steps.publish.push(()));
-    (
-        Arc::new(Router {
-            shared,
-            executor,
-            queues,
-            stop,
-            removal,
-            transport,
-            queries,
-            damage_found,
-            shares,
-        }),
-        api,
-    )
+
+    // To reclaim memory, the pools wake the step `Publish`, which takes back queued events.
+    let reclaim = {
+        let queues = Arc::clone(&queues);
+        move || queues.publish.push(())
+    };
+    let shares = crate::pools::create(shared.memory_limit_bytes(), reclaim);
+
+    let router = Router {
+        shared,
+        executor,
+        queues,
+        stop,
+        removal,
+        transport,
+        queries,
+        damage_found: Notify::new(),
+        shares,
+    };
+    (Arc::new(router), api)
 }

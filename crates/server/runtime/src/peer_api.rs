@@ -4,6 +4,7 @@ pub(crate) mod cluster;
 pub(crate) mod hash;
 pub mod hello;
 pub(crate) mod leases;
+mod replies;
 mod report;
 pub(crate) mod status;
 pub(crate) mod timed_sink;
@@ -24,6 +25,7 @@ use proto::raftpb::{Message, MessageType};
 use types::NodeId;
 
 use crate::handle::Handle;
+use crate::requests::leases::{RENEW_PATH, TTL_PATH};
 use crate::requests::{promotion, renewal_batch};
 use crate::threads::queues::Queues;
 use crate::threads::removal::{Removal, Step};
@@ -77,11 +79,15 @@ impl PeerApi for NodeApi {
         if message.to != self.shared.local.0 {
             return Err(StepError::Mismatch);
         }
-        // A removal in another history does not concern the sender, which would stop.
+
+        // `Removed` makes the sender stop. If the sender has another history, a removal in this
+        // member's history does not concern it.
         let from = NodeId(message.from);
         if self.is_removed(from) && !self.claim(from).contradicts(message.claim) {
             return Err(StepError::Removed);
         }
+
+        // A former leader that is stopping waits until this count no longer grows.
         if message.message_type == MessageType::Prop {
             self.forwarded.fetch_add(1, Ordering::Relaxed);
         }
@@ -110,7 +116,8 @@ impl PeerApi for NodeApi {
     }
 
     fn release_seen(&self, id: NodeId, release: Release) {
-        if self.shared.releases.record(id, release) {
+        let needs_commit = self.shared.releases.record(id, release);
+        if needs_commit {
             self.queues.flush.push(ToFlush::Hurry);
         }
     }
@@ -143,9 +150,9 @@ impl PeerApi for NodeApi {
         Box::pin(async move {
             let handle = self.handle.get()?;
             Some(match request.parts.uri.path() {
-                "/leases" => leases::renew(handle, &request.body).await,
+                RENEW_PATH => leases::renew(handle, &request.body).await,
                 renewal_batch::PATH => leases::renew_batch(handle, &request.body).await,
-                "/leases/internal" => leases::time_to_live(handle, &request.body).await,
+                TTL_PATH => leases::time_to_live(handle, &request.body).await,
                 "/downgrade/enabled" => cluster::downgrade_enabled(handle).await,
                 status::PATH => hello::json_reply(&status::own(handle).await),
                 top::PATH => top::respond(handle, &request.body).await,
@@ -167,7 +174,7 @@ impl PeerApi for NodeApi {
 /// version, the cluster version is `not_decided`.
 #[must_use]
 pub fn version_json(server: &str, cluster: Option<String>, storage: Option<String>) -> Vec<u8> {
-    let storage = storage.map(|it| format!(r#","storage":"{it}""#)).unwrap_or_default();
+    let storage = storage.map(|version| format!(r#","storage":"{version}""#)).unwrap_or_default();
     let cluster = cluster.unwrap_or_else(|| "not_decided".to_owned());
     format!(r#"{{"etcdserver":"{server}","etcdcluster":"{cluster}"{storage}}}"#).into_bytes()
 }

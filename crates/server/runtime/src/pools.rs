@@ -12,7 +12,8 @@ use types::limits;
 const WRITES_BYTES: usize = 4 << 20;
 /// Limit for each queue, which must fit into an HTTP/2 window.
 const QUEUE_MAX_BYTES: usize = 512 << 20;
-const SCANS: usize = 8;
+/// The capacity of [`Resource::Scans`].
+const SCANS_MAX: usize = 8;
 
 /// Creates the pools of a process that may use `memory` bytes.
 pub(crate) fn create(memory: usize, reclaim: impl Fn() + Send + Sync + 'static) -> Arc<Shares> {
@@ -40,7 +41,7 @@ fn limit_of(resource: Resource, memory: usize) -> Limit {
         Resource::ShortReads | Resource::LongReads => {
             platform::cores() * limits::READ_THREADS_PER_CORE
         }
-        Resource::Scans => SCANS,
+        Resource::Scans => SCANS_MAX,
     };
     Limit { capacity, queue_bytes: QUEUE_MAX_BYTES.min(memory / 8) }
 }

@@ -20,12 +20,12 @@ use crate::handle::Handle;
 use crate::peer_api::{hash, hello, status};
 
 /// Runs queries concurrently until the member stops. The steps limit their number.
-pub(crate) async fn respond_to_all(handle: Handle, mut asked: mpsc::UnboundedReceiver<Query>) {
-    let mut open = JoinSet::new();
+pub(crate) async fn respond_to_all(handle: Handle, mut queries: mpsc::UnboundedReceiver<Query>) {
+    let mut running = JoinSet::new();
     loop {
         tokio::select! {
-            Some(query) = asked.recv() => drop(open.spawn(respond(handle.clone(), query))),
-            Some(_) = open.join_next() => {}
+            Some(query) = queries.recv() => drop(running.spawn(respond(handle.clone(), query))),
+            Some(_) = running.join_next() => {}
             _ = handle.stopped() => return,
         }
     }
@@ -50,6 +50,7 @@ async fn respond(handle: Handle, query: Query) {
     }
 }
 
+/// Sends a response. Without one, the sender is dropped, which tells the step that its query failed.
 fn give<T>(to: oneshot::Sender<T>, response: Option<T>) {
     if let Some(response) = response {
         drop(to.send(response));
@@ -60,12 +61,15 @@ async fn members_of(handle: &Handle, peer: &Peer) -> Option<Vec<Member>> {
     members_from_json(&call_peer(handle, peer, &Call::get("/members")).await?).ok()
 }
 
+/// Returns the presence from the first of the peer's URLs that responds.
 pub(crate) async fn presence_at(handle: &Handle, peer: &Peer) -> Option<Presence> {
     if peer.id == handle.local() {
         return Some(hello::presence(handle));
     }
+
     for url in &peer.urls {
         match handle.inner().calls.call(url, &Call::get(hello::PRESENCE_PATH), peer.timeout).await {
+            // Go's etcd does not have this path, but its response shows that it runs.
             Ok(response) if response.status == StatusCode::NOT_FOUND => {
                 return Some(Presence::default());
             }
@@ -80,8 +84,10 @@ async fn archive_of(handle: &Handle, peer: &Peer) -> Option<PeerArchive> {
     let body = call_peer(handle, peer, &Call::get(status::PATH)).await?;
     let status = serde_json::from_slice::<status::PeerStatus>(&body).ok()?;
     let progress = status.archive.unwrap_or_default();
+
     // A member that was restarted as another cluster responds too, but has no raft connection.
     handle.transport().active_since(peer.id)?;
+
     Some(PeerArchive {
         is_failing: progress.is_failing,
         history: archive::HistoryId::parse(&progress.history),
@@ -97,10 +103,12 @@ async fn hash_of(handle: &Handle, peer: &Peer, revision: Revision) -> Option<Has
         compact_revision: i64,
         etch: bool,
     }
+
     let body = format!(r#"{{"revision":{revision},"etch":true}}"#).into();
     let mut call = Call { body, ..Call::get(hash::PATH) };
     let cluster_id = HeaderValue::try_from(handle.cluster_id().to_string()).ok()?;
     call.headers.insert("x-etcd-cluster-id", cluster_id);
+
     let response = call_peer(handle, peer, &call).await?;
     let Body { hash, compact_revision, etch } = serde_json::from_slice(&response).ok()?;
     Some(HashReply {
@@ -115,7 +123,9 @@ async fn hash_of(handle: &Handle, peer: &Peer, revision: Revision) -> Option<Has
 async fn call_peer(handle: &Handle, peer: &Peer, call: &Call) -> Option<Bytes> {
     for url in &peer.urls {
         let response = handle.inner().calls.call(url, call, peer.timeout).await;
-        if let Some(response) = response.ok().filter(|response| response.status == StatusCode::OK) {
+        if let Ok(response) = response
+            && response.status == StatusCode::OK
+        {
             return Some(response.body);
         }
     }

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 /// The mean duration of syncs covers at least this time, and more if there were few.
 const SYNC_WINDOW_MIN: Duration = Duration::from_secs(10);
+/// Readings are stored at most this often, so that frequent calls do not push out the old ones.
 const READING_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Five minutes of the console's samples; older readings are dropped.
 const READINGS_MAX: usize = 150;
@@ -27,6 +28,9 @@ impl SyncReadings {
             readings.push_front((Instant::now(), syncs));
             readings.truncate(READINGS_MAX);
         }
+
+        // Compare with the newest reading that is old enough and yields a mean. Just after the
+        // start, no reading is old enough, and the oldest one is used.
         let older = readings.iter().skip_while(|(at, _)| at.elapsed() < SYNC_WINDOW_MIN);
         older.chain(readings.back()).find_map(|(_, earlier)| syncs.mean_ms_since(*earlier))
     }

@@ -8,7 +8,7 @@ use peers::PeerReply;
 use types::NodeId;
 
 use crate::handle::Handle;
-use crate::peer_api::hash::{reply, text};
+use crate::peer_api::replies::{cluster_reply, text};
 use crate::requests::promotion;
 
 /// Promotes the learner with this decimal ID. The forwarding member has checked the permission of
@@ -17,12 +17,12 @@ pub(crate) async fn promote(handle: &Handle, id: &str) -> PeerReply {
     let Ok(number) = id.parse() else {
         return text(StatusCode::NOT_FOUND, &format!("member {id} not found in cluster"));
     };
+
     match handle.promote_here(NodeId(number)).await {
         Ok(members) => {
-            let cluster_id = handle.cluster_id().to_string();
-            reply(StatusCode::OK, "application/json", members_to_json(&members), &cluster_id)
+            cluster_reply(handle.cluster_id(), "application/json", members_to_json(&members))
         }
-        Err(error) => match promotion::refusals().into_iter().find(|row| row.0 == error) {
+        Err(error) => match promotion::refusals().into_iter().find(|(known, ..)| *known == error) {
             Some((_, status, message)) => text(status, &message),
             None => text(StatusCode::INTERNAL_SERVER_ERROR, error.text()),
         },
@@ -37,6 +37,7 @@ pub(crate) async fn downgrade_enabled(handle: &Handle) -> PeerReply {
             &format!("failed linearized read: {error}"),
         );
     }
+
     let is_enabled = handle.with_machine(apply::Machine::downgrade_target).await.is_some();
-    reply(StatusCode::OK, "text/plain", is_enabled.to_string(), &handle.cluster_id().to_string())
+    cluster_reply(handle.cluster_id(), "text/plain", is_enabled.to_string())
 }

@@ -1,13 +1,13 @@
 //! `/members/hashkv` on the peer port, used by the corruption checks of other members.
 
 use http::StatusCode;
-use http::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use mvcc::HashReply;
 use peers::{PeerReply, PeerRequest};
 use serde::Deserialize;
 use types::{EtcdError, Revision};
 
 use crate::handle::Handle;
+use crate::peer_api::replies::{cluster_reply, text};
 
 pub(crate) const PATH: &str = "/members/hashkv";
 
@@ -26,6 +26,8 @@ pub(crate) async fn respond(handle: &Handle, request: PeerRequest) -> Option<Pee
     if request.parts.uri.path() != PATH {
         return None;
     }
+
+    // A request that names no cluster is accepted.
     let named = request.parts.headers.get("x-etcd-cluster-id").and_then(|id| id.to_str().ok());
     let own = handle.cluster_id().to_string();
     if named.is_some_and(|id| !id.is_empty() && id != own) {
@@ -34,6 +36,7 @@ pub(crate) async fn respond(handle: &Handle, request: PeerRequest) -> Option<Pee
     let Ok(body) = serde_json::from_slice::<Body>(&request.body) else {
         return Some(text(StatusCode::BAD_REQUEST, "error unmarshalling request"));
     };
+
     Some(match for_peers(handle, Revision(body.revision)).await {
         // Every check of Go's etcd skips a peer that responds with an error.
         Ok((hash, _)) if hash.may_be_ambiguous && !body.etch => {
@@ -46,7 +49,7 @@ pub(crate) async fn respond(handle: &Handle, request: PeerRequest) -> Option<Pee
         }
         Ok((hash, current)) => {
             let json = hash_json(&body, current, hash);
-            reply(StatusCode::OK, "application/json", json, &own)
+            cluster_reply(handle.cluster_id(), "application/json", json)
         }
         Err(EtcdError::Compacted) => {
             text(StatusCode::BAD_REQUEST, "mvcc: required revision has been compacted")
@@ -86,27 +89,4 @@ fn hash_json(request: &Body, revision: Revision, reply: HashReply) -> String {
     }
     json.push('}');
     json
-}
-
-pub(crate) fn text(status: StatusCode, message: &str) -> PeerReply {
-    let mut reply = reply(status, "text/plain; charset=utf-8", format!("{message}\n"), "");
-    let nosniff = HeaderValue::from_static("nosniff");
-    reply.headers.insert(HeaderName::from_static("x-content-type-options"), nosniff);
-    reply
-}
-
-pub(crate) fn reply(
-    status: StatusCode,
-    kind: &'static str,
-    body: impl Into<bytes::Bytes>,
-    cluster_id: &str,
-) -> PeerReply {
-    let mut headers = HeaderMap::new();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    if let Ok(id) = HeaderValue::from_str(cluster_id)
-        && !cluster_id.is_empty()
-    {
-        headers.insert(HeaderName::from_static("x-etcd-cluster-id"), id);
-    }
-    PeerReply { status, headers, body: body.into() }
 }

@@ -15,7 +15,7 @@ use peers::client::{Call, Client};
 use serde::Serialize;
 
 use crate::handle::Handle;
-use crate::peer_api::hash;
+use crate::peer_api::replies;
 
 /// The path for a [`Hello`].
 pub const HELLO_PATH: &str = "/etch/hello";
@@ -25,6 +25,7 @@ pub const PRESENCE_PATH: &str = "/etch/presence";
 pub const HELLO_MAX_BYTES: usize = 16 << 10;
 /// Timeout for a reply at each URL.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Size of the HMAC that precedes the JSON in the body of a hello.
 const TAG_BYTES: usize = 32;
 
 /// Proves that the sender of a hello has the cluster token and the secret, without revealing them.
@@ -62,42 +63,49 @@ impl JoinKey {
         let json = serde_json::to_vec(hello).map_err(|error| error.to_string())?;
         let body = [hmac::sign(&self.current(), &json).as_ref(), &json].concat().into();
         let call = Call { method: Method::POST, body, ..Call::get(HELLO_PATH) };
+
+        // Only the failure at the last URL is reported.
         let mut failure = String::new();
         for url in urls {
-            failure = match client.call(url, call.clone(), TIMEOUT).await {
-                Err(error) => error.to_string(),
-                Ok(response) => match response.status {
-                    StatusCode::OK => {
-                        return serde_json::from_slice(&response.body)
-                            .map_err(|error| format!("invalid reply: {error}"));
-                    }
-                    StatusCode::FORBIDDEN => {
-                        "it has a different --initial-cluster-token or --join-secret-file"
-                            .to_owned()
-                    }
-                    StatusCode::NOT_FOUND => {
-                        "it does not run with --initial-cluster-state=auto".to_owned()
-                    }
-                    status => format!("it returned status {status}"),
-                },
-            };
+            match client.call(url, call.clone(), TIMEOUT).await {
+                Ok(response) if response.status == StatusCode::OK => {
+                    return serde_json::from_slice(&response.body)
+                        .map_err(|error| format!("invalid reply: {error}"));
+                }
+                Ok(response) => failure = explain_refusal(response.status),
+                Err(error) => failure = error.to_string(),
+            }
         }
         Err(failure)
     }
 
     /// Checks the body of a request, and responds with the result of `reply`.
     pub fn receive(&self, body: &[u8], reply: impl FnOnce(&Hello) -> Reply) -> PeerReply {
-        let refuse = |status, text: &'static str| hash::reply(status, "text/plain", text, "\n");
+        let refuse = |status, text: &'static str| replies::reply(status, "text/plain", text);
+
+        // Nothing is parsed until the sender has proved that it has the key.
         let signed = body
             .split_at_checked(TAG_BYTES)
             .filter(|(tag, json)| hmac::verify(&self.current(), json, tag).is_ok());
         let Some((_, json)) = signed else {
             return refuse(StatusCode::FORBIDDEN, "wrong token or secret");
         };
+
         match serde_json::from_slice(json) {
             Ok(hello) if body.len() <= HELLO_MAX_BYTES => json_reply(&reply(&hello)),
             _ => refuse(StatusCode::BAD_REQUEST, "invalid hello"),
         }
+    }
+}
+
+/// Tells the operator why a member has responded to a hello with this status.
+fn explain_refusal(status: StatusCode) -> String {
+    match status {
+        StatusCode::FORBIDDEN => {
+            "it has a different --initial-cluster-token or --join-secret-file".to_owned()
+        }
+        StatusCode::NOT_FOUND => "it does not run with --initial-cluster-state=auto".to_owned(),
+        status => format!("it returned status {status}"),
     }
 }
 
@@ -107,7 +115,7 @@ impl JoinKey {
 /// If the value cannot be serialized to JSON.
 pub fn json_reply(value: &impl Serialize) -> PeerReply {
     let json = serde_json::to_vec(value).expect("numbers and strings serialize to JSON");
-    hash::reply(StatusCode::OK, "application/json", json, "")
+    replies::reply(StatusCode::OK, "application/json", json)
 }
 
 /// What a running member needs to reply to a hello.
@@ -115,7 +123,7 @@ pub fn json_reply(value: &impl Serialize) -> PeerReply {
 pub struct Responder {
     /// Checks the senders.
     pub key: JoinKey,
-    /// The member's identity, and whom it asks.
+    /// The member's identity, and the members to which it sends hellos.
     pub resident: Arc<Mutex<Resident>>,
     /// The plan by which it first started, for the members that have not started yet.
     pub plan: Option<Plan>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
-use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
+use http::header::HeaderMap;
 use lease::Renewal;
 use peers::PeerReply;
 use prost::Message as _;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use types::{EtcdError, LeaseId};
 
 use crate::handle::Handle;
-use crate::peer_api::hash::text;
+use crate::peer_api::replies::{reply, text};
 use crate::requests::renewal_batch;
 
 const UNREADABLE: &str = "error unmarshalling request";
@@ -32,7 +32,10 @@ pub(crate) async fn renew(handle: &Handle, body: &Bytes) -> PeerReply {
     let Ok(request) = pb::LeaseKeepAliveRequest::decode(body.clone()) else {
         return text(StatusCode::BAD_REQUEST, UNREADABLE);
     };
-    let (began, deadline) = (Instant::now(), handle.deadline());
+
+    // Go's protocol has no response for "ask again", so an undecided renewal is retried here.
+    let began = Instant::now();
+    let deadline = handle.deadline();
     while Instant::now() < deadline {
         let result = match handle.renew_here(&[LeaseId(request.id)], deadline).await {
             Ok(Some(results)) => results[0],
@@ -77,6 +80,7 @@ pub(crate) async fn time_to_live(handle: &Handle, body: &Bytes) -> PeerReply {
     let Some(request) = request.and_then(|request| request.lease_time_to_live_request) else {
         return text(StatusCode::BAD_REQUEST, UNREADABLE);
     };
+
     match handle.time_to_live_here(LeaseId(request.id), request.keys).await {
         Ok(found) => {
             let response = pb::LeaseTimeToLiveResponse {
@@ -102,7 +106,5 @@ fn refusal(error: EtcdError) -> PeerReply {
 }
 
 fn protobuf(body: Vec<u8>) -> PeerReply {
-    let mut headers = HeaderMap::new();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
-    PeerReply { status: StatusCode::OK, headers, body: body.into() }
+    reply(StatusCode::OK, "application/protobuf", body)
 }

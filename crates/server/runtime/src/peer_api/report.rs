@@ -48,9 +48,14 @@ impl Handle {
     }
 }
 
+/// Returns this member's report.
 pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
     let has_open_v2 = handle.has_open_v2().await;
-    let (transport, raft) = (handle.transport(), handle.raft_status());
+    let shared = &handle.inner().shared;
+    let transport = handle.transport();
+    let raft = handle.raft_status();
+
+    // A frozen process keeps its connections, so a peer counts only if it has sent something lately.
     let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < SILENCE_MAX);
     let connected =
         transport.connected_peers().into_iter().filter(|id| is_recent(transport.heard_at(*id)));
@@ -59,7 +64,8 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         matched: progress.matched,
         is_silent: !progress.recent_active,
     });
-    let origin = handle.inner().shared.state.origin();
+    let origin = shared.state.origin();
+
     Report {
         id: status.member_id.0,
         leader: status.leader.unwrap_or_default().0,
@@ -71,17 +77,16 @@ pub(super) async fn own(handle: &Handle, status: &Status) -> Report {
         inbound: transport.posting_peers(SILENCE_MAX).iter().map(|id| id.0).collect(),
         followers: followers.collect(),
         sync_ms: handle.measure_syncs(),
-        elections: handle.inner().shared.raft.leader_changes(Instant::now(), ELECTION_WINDOW)
-            as u64,
+        elections: shared.raft.leader_changes(Instant::now(), ELECTION_WINDOW) as u64,
         is_damaged: handle.stats().damaged.value() > 0,
         panics: crate::panic_count(),
         snapshot_fingerprint: origin.map_or(0, |origin| origin.fingerprint),
         has_foreign_peers: is_recent(transport.foreign_peer_at()),
-        rivals: handle.inner().shared.raft.rivals(Instant::now()).iter().map(|id| id.0).collect(),
+        rivals: shared.raft.rivals(Instant::now()).iter().map(|id| id.0).collect(),
         has_archive: handle.options().archive.is_some(),
         has_open_v2,
         key_memory_percent: handle.key_memory().percent(),
-        quota_cause: handle.inner().shared.quota.cause(),
+        quota_cause: shared.quota.cause(),
         held_prefixes: held_prefixes(handle),
         skips_syncs: handle.options().no_sync,
         forces_new_cluster: handle.options().policies.has_force_flag,
@@ -104,5 +109,7 @@ fn snapshot_failures(handle: &Handle) -> Vec<SnapshotFailure> {
     let peers = handle.transport().stats();
     let transfers = peers.iter().flat_map(|(_, peer)| [&peer.snapshots_in, &peer.snapshots_out]);
     let failures = transfers.filter_map(Transfers::last_failure);
-    failures.map(|it| SnapshotFailure { to: it.to.0, index: it.index, error: it.error }).collect()
+    failures
+        .map(|last| SnapshotFailure { to: last.to.0, index: last.index, error: last.error })
+        .collect()
 }

@@ -107,7 +107,9 @@ impl Handle {
         if member.id == self.local() {
             return Ok(own(self).await);
         }
-        let (mut first_error, mut stranger) = (None, None);
+
+        let mut first_error = None;
+        let mut stranger = None;
         let mut is_refused = !member.peer_urls.is_empty();
         for url in &member.peer_urls {
             match self.status_at(url).await {
@@ -115,6 +117,7 @@ impl Handle {
                     self.transport().note_response(member.id);
                     return Ok(status);
                 }
+                // The member may still respond at one of its other URLs.
                 Ok(status) => stranger = stranger.or(Some(status)),
                 Err(error) => {
                     is_refused &= error.failure() == Fault::Refused;
@@ -148,18 +151,21 @@ impl Handle {
             && status.report.as_ref().is_none_or(|report| report.id == member.id.0)
     }
 
+    /// Returns the state of whichever server responds at a peer URL.
     pub(super) async fn status_at(&self, url: &str) -> Result<PeerStatus, ClientError> {
         let calls = &self.inner().calls;
         let malformed = |error: serde_json::Error| ClientError::Malformed {
             url: url.to_owned(),
             reason: error.to_string(),
         };
+
         let response = calls.call(url, &Call::get(PATH), TIMEOUT).await?;
         if response.status == StatusCode::OK {
             let status = serde_json::from_slice(&response.body).map_err(malformed)?;
             return Ok(PeerStatus { cluster_id: response.cluster_id(), ..status });
         }
-        // An etch member that waits before it starts says so at every path.
+
+        // An etch member that waits before it starts responds with this status.
         if response.status == StatusCode::SERVICE_UNAVAILABLE {
             let text = "the member runs, but has not started; its /readyz says why".to_owned();
             return Err(ClientError::Refused {
@@ -168,6 +174,8 @@ impl Handle {
                 text,
             });
         }
+
+        // Go's etcd does not have the path, so only its version and its cluster can be found out.
         let response = calls.call(url, &Call::get("/version"), TIMEOUT).await?;
         let versions: ServerVersions = serde_json::from_slice(&response.body).map_err(malformed)?;
         let cluster_id = calls.call(url, &Call::get("/members"), TIMEOUT).await?.cluster_id();
@@ -175,6 +183,7 @@ impl Handle {
     }
 }
 
+/// Returns the state of this member.
 pub(crate) async fn own(handle: &Handle) -> PeerStatus {
     let status = handle.status().await;
     let stats = MemberStats {
@@ -185,6 +194,7 @@ pub(crate) async fn own(handle: &Handle) -> PeerStatus {
         quota_bytes: handle.options().quota_bytes,
     };
     let certificates = handle.certificates();
+
     PeerStatus {
         version: handle.client_version(),
         stats: Some(stats),

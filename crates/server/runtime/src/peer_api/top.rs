@@ -11,7 +11,7 @@ use prost::Message as _;
 use proto::etch::{TopRequest, TopResponse};
 
 use crate::handle::{Handle, LoadCounter};
-use crate::peer_api::hash;
+use crate::peer_api::replies::reply;
 
 pub(crate) const PATH: &str = "/etch/top";
 /// Time allowed for a response, on top of the measurement's duration.
@@ -23,7 +23,7 @@ impl Handle {
         self.inner().load_counter.get_or_init(|| counter);
     }
 
-    /// Has a member count its requests.
+    /// Asks a member to count its requests.
     ///
     /// # Errors
     /// The reason why the member returned no counts.
@@ -35,18 +35,22 @@ impl Handle {
         if member.id == self.local() {
             return self.own_top(request).await;
         }
+
         let call =
             Call { method: Method::POST, body: request.encode_to_vec().into(), ..Call::get(PATH) };
         let timeout = Duration::from_millis(request.duration_ms.unsigned_abs()) + TIMEOUT_EXTRA;
+
         let mut failure = ClientError::NoUrl.to_string();
         for url in &member.peer_urls {
-            // The response names only its cluster, so the status shows which member has sent it.
+            // The response names only its cluster, and another member may listen at this URL. So
+            // the status is requested too, which names the member.
             let (response, status) =
                 join(self.inner().calls.call(url, &call, timeout), self.status_at(url)).await;
             let is_stranger = status.is_ok_and(|status| !self.is_status_of(member, &status));
+
             match response.map(|response| self.parse_top(response)) {
                 Ok(Ok(_)) if is_stranger => {
-                    "another member responds at its address".clone_into(&mut failure)
+                    failure = "another member responds at its address".to_owned();
                 }
                 Ok(top) => return top,
                 Err(error) => failure = error.to_string(),
@@ -67,16 +71,17 @@ impl Handle {
     }
 
     async fn own_top(&self, request: TopRequest) -> Result<TopResponse, String> {
-        self.inner().load_counter.get().ok_or("it is starting")?(request).await
+        let count = self.inner().load_counter.get().ok_or("it is starting")?;
+        count(request).await
     }
 }
 
 pub(crate) async fn respond(handle: &Handle, body: &[u8]) -> PeerReply {
     let Ok(request) = TopRequest::decode(body) else {
-        return hash::reply(StatusCode::BAD_REQUEST, "text/plain", "invalid request", "");
+        return reply(StatusCode::BAD_REQUEST, "text/plain", "invalid request");
     };
     match handle.own_top(request).await {
-        Ok(top) => hash::reply(StatusCode::OK, "application/protobuf", top.encode_to_vec(), ""),
-        Err(error) => hash::reply(StatusCode::SERVICE_UNAVAILABLE, "text/plain", error, ""),
+        Ok(top) => reply(StatusCode::OK, "application/protobuf", top.encode_to_vec()),
+        Err(error) => reply(StatusCode::SERVICE_UNAVAILABLE, "text/plain", error),
     }
 }

@@ -3,8 +3,7 @@
 //! Never:      holds the lock on the replicated state for more than one step of a search.
 
 use std::sync::Arc;
-
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use authors::{Authorship, Reader, Selection, Series};
@@ -18,10 +17,10 @@ use proto::etch::{
 use types::{EtcdError, Revision};
 
 use crate::ArchiveStatus;
-use crate::handle::Handle;
+use crate::handle::{Handle, Inner};
 use crate::requests::rows::settle;
 
-/// Polling interval for a large delete.
+/// How often a request checks whether a large delete has written its tombstones.
 const DELETE_POLL: Duration = Duration::from_millis(10);
 
 impl Handle {
@@ -34,38 +33,19 @@ impl Handle {
         request: ChangesRequest,
         may_read: impl Fn(&[u8]) -> bool + Send + 'static,
     ) -> Result<ChangesResponse, EtcdError> {
-        // A large delete is acknowledged before it has its tombstones.
+        // A large delete is acknowledged before it has its tombstones, so the list would lack it.
         let unfinished = || self.with_machine(|machine| machine.store().unfinished_delete());
         let awaited = self.with_machine(|machine| machine.store().current_revision()).await;
         while !request.v2 && unfinished().await.is_some_and(|delete| delete <= awaited) {
             tokio::time::sleep(DELETE_POLL).await;
         }
-        self.blocking(move |inner, is_wanted| {
-            let state = &*inner.shared.state;
-            if request.v2 {
-                return settle(inner, v2_changes::list(&inner.shared, &request, &may_read).map(Ok));
-            }
-            let complete = |store: &mvcc::Store| {
-                store.unfinished_delete().map_or(store.current_revision(), |delete| delete - 1)
-            };
-            let mut selection =
-                Selection::new(&request, complete(state.blocking_read().machine.store()));
-            let mut overlay = None;
-            while selection.step(state.blocking_read().machine.store(), &may_read) {
-                if !is_wanted.load(Ordering::Relaxed) {
-                    return Err(EtcdError::Stopped);
-                }
-                if !selection.needs_rows() {
-                    continue;
-                }
 
-                // Copying the overlay blocks writes, so one copy serves all steps. The requested rows
-                // that it lacks are in the database already, and so in every later view.
-                let overlay = overlay.get_or_insert_with(|| state.blocking_read().overlay.clone());
-                let rows = OverlayHistory { overlay, view: &state.view() };
-                settle(inner, selection.read_rows(&rows).map(Ok))?;
+        self.blocking(move |inner, wanted| {
+            if request.v2 {
+                settle(inner, v2_changes::list(&inner.shared, &request, &may_read).map(Ok))
+            } else {
+                list_v3_changes(inner, wanted, &request, &may_read)
             }
-            settle(inner, selection.finish(state, &state.stamps()).map(Ok))
         })
         .await
     }
@@ -81,10 +61,11 @@ impl Handle {
         is_wanted: impl Fn(Touched<'_>) -> bool + Send + 'static,
     ) -> Result<EventsResponse, EtcdError> {
         if let Some(response) =
-            self.with_machine(|it| events::respond_from_memory(it, &request)).await
+            self.with_machine(|machine| events::respond_from_memory(machine, &request)).await
         {
             return Ok(response);
         }
+
         self.blocking(move |inner, _| {
             settle(inner, events::list(&inner.shared.state, &request, &is_wanted).map(Ok))
         })
@@ -103,7 +84,8 @@ impl Handle {
     ) -> Result<Vec<Authorship>, EtcdError> {
         let stamps = self.inner().shared.state.stamps();
         let mut stamps = Reader::new(&stamps, series);
-        let found = revisions.map(|it| stamps.stamp(it.cast_unsigned()).map(Authorship::from));
+        let found =
+            revisions.map(|revision| stamps.stamp(revision.cast_unsigned()).map(Authorship::from));
         settle(self.inner(), found.collect::<Result<_, _>>().map(Ok))
     }
 
@@ -112,23 +94,23 @@ impl Handle {
     /// # Errors
     /// As [`Handle::changes`].
     pub async fn moment(&self, request: MomentRequest) -> Result<MomentResponse, EtcdError> {
-        let (series, readable) = self
+        let readable = self
             .with_machine(|machine| {
-                let (store, events) = (machine.store(), machine.v2_events().bounds());
-                let number = |revision: Revision| revision.0.max(0).cast_unsigned();
                 if request.v2 {
-                    return (Series::V2, (events.start..=machine.v2().index(), 0));
+                    return machine.v2_events().bounds().start..=machine.v2().index();
                 }
-                (
-                    Series::V3,
-                    (number(store.compacted_revision())..=number(store.current_revision()), 1),
-                )
+                let store = machine.store();
+                let number = |revision: Revision| revision.0.max(0).cast_unsigned();
+                number(store.compacted_revision())..=number(store.current_revision())
             })
             .await;
+
+        // Before its first write, the v2 tree has index 0, and the v3 store has revision 1.
+        let (series, empty) = if request.v2 { (Series::V2, 0) } else { (Series::V3, 1) };
         let unix_ms = request.unix_ms.max(0).cast_unsigned();
         self.blocking(move |inner, _| {
             let stamps = inner.shared.state.stamps();
-            settle(inner, authors::find_moment(&stamps, series, readable, unix_ms).map(Ok))
+            settle(inner, authors::find_moment(&stamps, series, (readable, empty), unix_ms).map(Ok))
         })
         .await
     }
@@ -144,12 +126,16 @@ impl Handle {
     pub async fn refresh_archive_status(&self, timeout: Duration) -> bool {
         let Some(archive) = &self.options().archive else { return true };
         let check = async {
-            // A competing history may be the previous writer's, which the `Archive` step finds out.
-            while !self.check_rivals(Arc::clone(&archive.store)).await? {
+            loop {
+                let is_final = self.check_rivals(Arc::clone(&archive.store)).await?;
+                if is_final {
+                    return Some(());
+                }
+
+                // A competing history may be the previous writer's. The `Archive` step finds out.
                 self.send(Message::Archive(ToArchive::Wake));
                 self.inner().shared.archiving.surveyed().await;
             }
-            Some(())
         };
         tokio::time::timeout(timeout, check).await == Ok(Some(()))
     }
@@ -175,10 +161,45 @@ impl Handle {
     pub async fn write_archive_base(&self) -> Result<archive::BaseId, String> {
         let written = self.inner().shared.archiving.request_base()?;
         self.send(Message::Bases(ToBases::Wake));
+
         let result = tokio::select! {
             result = written => result.ok(),
             () = self.streams_closing() => None,
         };
         result.ok_or("the archive's writer has changed; try again")?.map_err(|error| error.0)
     }
+}
+
+/// Searches the v3 keys for their newest changes, and releases the lock between the steps.
+fn list_v3_changes(
+    inner: &Inner,
+    wanted: &AtomicBool,
+    request: &ChangesRequest,
+    may_read: &impl Fn(&[u8]) -> bool,
+) -> Result<ChangesResponse, EtcdError> {
+    // Another large delete may have begun meanwhile. The list ends before it.
+    let state = &*inner.shared.state;
+    let last_complete = |store: &mvcc::Store| {
+        store.unfinished_delete().map_or(store.current_revision(), |delete| delete - 1)
+    };
+    let mut selection =
+        Selection::new(request, last_complete(state.blocking_read().machine.store()));
+
+    let mut overlay = None;
+    while selection.step(state.blocking_read().machine.store(), may_read) {
+        if !wanted.load(Ordering::Relaxed) {
+            return Err(EtcdError::Stopped);
+        }
+        if !selection.needs_rows() {
+            continue;
+        }
+
+        // Copying the overlay blocks writes, so one copy serves all steps. The requested rows that
+        // it lacks are in the database already, and so in every later view.
+        let overlay = overlay.get_or_insert_with(|| state.blocking_read().overlay.clone());
+        let rows = OverlayHistory { overlay, view: &state.view() };
+        settle(inner, selection.read_rows(&rows).map(Ok))?;
+    }
+
+    settle(inner, selection.finish(state, &state.stamps()).map(Ok))
 }

@@ -46,6 +46,7 @@ impl Handle {
         if self.has_memory_for(&addition).await { Ok(()) } else { Err(EtcdError::KeyMemoryFull) }
     }
 
+    /// Whether a write fits. Only a write that creates no key may use the reserve.
     async fn has_memory_for(&self, addition: &Addition) -> bool {
         let memory = self.key_memory();
         if self.with_machine(|machine| machine.creates_key(addition)).await {

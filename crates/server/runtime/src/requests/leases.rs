@@ -27,8 +27,11 @@ use crate::handle::Handle;
 use crate::requests::renewal_batch;
 
 /// The peer port's path for the remaining time of a lease.
-const TTL_PATH: &str = "/leases/internal";
-/// Number of concurrent renewals per stream, if the leader takes no batches. Each needs a connection.
+pub(crate) const TTL_PATH: &str = "/leases/internal";
+/// The peer port's path for the renewal of one lease.
+pub(crate) const RENEW_PATH: &str = "/leases";
+/// Number of concurrent renewals per stream, if the leader does not accept batches. Each needs a
+/// connection.
 const SINGLE_RENEWALS_MAX: usize = 16;
 /// Timeout for the request to each of the leader's URLs, if the leader has recently changed its
 /// URLs and may still be listening at a former one.
@@ -48,8 +51,8 @@ pub struct LeaseTtl {
 }
 
 impl Handle {
-    /// Asks the leader to renew at most [`lease::RENEWALS_MAX`] leases. Returns the results for the
-    /// first of them; the caller must ask again for the others, and for undecided ones.
+    /// Asks the leader to renew at most [`lease::RENEWALS_MAX`] leases. The results may cover only a
+    /// prefix of `ids`; the caller must ask again for the other leases, and for undecided ones.
     ///
     /// # Errors
     /// The reason why no leader could be asked within the request timeout.
@@ -65,7 +68,8 @@ impl Handle {
             if let Some(results) = results {
                 return Ok(results);
             }
-            pause(deadline).await?;
+
+            back_off(deadline).await?;
         }
     }
 
@@ -85,23 +89,22 @@ impl Handle {
             let leader = self.leader_to_ask(deadline).await?;
             if leader == self.local() {
                 match self.time_to_live_here(id, with_keys).await {
-                    // The member that was asked no longer leads, or has not applied the first entry
-                    // of its term yet.
-                    Err(EtcdError::LeaderChanged) => {
-                        pause(deadline).await?;
-                        continue;
-                    }
+                    // This member no longer leads, or has not applied the first entry of its term
+                    // yet.
+                    Err(EtcdError::LeaderChanged) => {}
                     response => return response,
                 }
+            } else {
+                let request = pb::LeaseTimeToLiveRequest { id: id.0, keys: with_keys };
+                let body = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
+                let body = body.encode_to_vec().into();
+                let decode = |body| decode_time_to_live(id, body);
+                if let Some(found) = self.ask(leader, TTL_PATH, body, deadline, decode).await? {
+                    return Ok(found);
+                }
             }
-            let request = pb::LeaseTimeToLiveRequest { id: id.0, keys: with_keys };
-            let body = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
-            let body = body.encode_to_vec().into();
-            let read = |body| time_to_live(id, body);
-            if let Some(found) = self.ask(leader, TTL_PATH, body, deadline, read).await? {
-                return Ok(found);
-            }
-            pause(deadline).await?;
+
+            back_off(deadline).await?;
         }
     }
 
@@ -118,6 +121,7 @@ impl Handle {
             };
             (expiries, revision)
         };
+
         // Sorting many leases is slow. It happens after the lock on the replicated state was
         // released, so that it does not block apply.
         expiries.sort_unstable();
@@ -134,33 +138,41 @@ impl Handle {
         timeout_at(deadline, attempt).await.map_err(|_| EtcdError::Timeout)
     }
 
-    /// Returns `None` if the caller must retry.
+    /// Sends renewals to the leader. Returns `None` if the caller must retry.
     async fn forward_renewals(
         &self,
         leader: NodeId,
         ids: &[LeaseId],
         deadline: Instant,
     ) -> Result<Option<Vec<Renewal>>, EtcdError> {
+        // Only etch accepts a batch of renewals.
         if matches!(self.inner().shared.releases.of(leader), Some(Release::Etch(_))) {
             let body = renewal_batch::encode_request(ids);
-            let read = |body: Bytes| {
-                renewal_batch::decode_response(&body).filter(|it| it.len() == ids.len())
+            let decode = |body: Bytes| {
+                renewal_batch::decode_response(&body).filter(|results| results.len() == ids.len())
             };
-            match self.ask(leader, renewal_batch::PATH, body, deadline, read).await {
+            match self.ask(leader, renewal_batch::PATH, body, deadline, decode).await {
                 // Here, status 404 means that the leader's version does not have this path.
                 Err(EtcdError::LeaseNotFound) => {}
                 results => return results,
             }
         }
+
+        // Otherwise each renewal is a request of its own.
         let forward = |&id: &LeaseId| async move {
             let body = pb::LeaseKeepAliveRequest { id: id.0 }.encode_to_vec().into();
-            match self.ask(leader, "/leases", body, deadline, |body| renewed_ttl(id, body)).await {
+            let decode = |body| decode_renewed_ttl(id, body);
+            match self.ask(leader, RENEW_PATH, body, deadline, decode).await {
+                Ok(Some(ttl)) => Ok(Renewal::Renewed(ttl)),
+                Ok(None) => Ok(Renewal::Undecided),
                 Err(EtcdError::LeaseNotFound) => Ok(Renewal::NotFound),
-                ttl => Ok(ttl?.map_or(Renewal::Undecided, Renewal::Renewed)),
+                Err(error) => Err(error),
             }
         };
         let results = try_join_all(ids.iter().take(SINGLE_RENEWALS_MAX).map(forward)).await?;
-        Ok(results.iter().any(|it| *it != Renewal::Undecided).then_some(results))
+
+        let is_any_decided = results.iter().any(|result| *result != Renewal::Undecided);
+        Ok(is_any_decided.then_some(results))
     }
 
     /// Returns the remaining time of a lease from the deadlines that this member keeps as the
@@ -171,17 +183,20 @@ impl Handle {
         with_keys: bool,
     ) -> Result<LeaseTtl, EtcdError> {
         let shared = &self.inner().shared;
+
         // A leader that was replaced knows neither the new grants nor the new renewals.
         self.linearize().await?;
         let published = shared.state.read_async().await;
+
         // Until a leader has deadlines, its table may lack a lease that another leader has granted.
         if !shared.leasing.has_deadlines() {
             return Err(EtcdError::LeaderChanged);
         }
+
         let leases = published.machine.leases();
         let lease = leases.get(id).ok_or(EtcdError::LeaseNotFound)?;
         let ttl_seconds = shared.leasing.remaining_seconds(id);
-        let keys = leases.keys(id).take_while(|_| with_keys).cloned().collect();
+        let keys = if with_keys { leases.keys(id).cloned().collect() } else { Vec::new() };
         Ok(LeaseTtl {
             ttl_seconds: ttl_seconds.ok_or(EtcdError::LeaderChanged)?,
             granted_ttl_seconds: lease.ttl_seconds,
@@ -204,27 +219,33 @@ impl Handle {
         path: &str,
         body: Bytes,
         deadline: Instant,
-        read: impl Fn(Bytes) -> Option<T>,
+        decode: impl Fn(Bytes) -> Option<T>,
     ) -> Result<Option<T>, EtcdError> {
         let membership = self.inner().shared.summary.membership();
-        let urls =
-            membership.members.get(&leader).map(|it| it.peer_urls.clone()).unwrap_or_default();
+        let member = membership.members.get(&leader);
+        let urls = member.map(|member| member.peer_urls.clone()).unwrap_or_default();
+        let current_count = urls.len();
+
         // When a member changes its URLs, the others learn the new ones before the member restarts
         // with them. Until then it listens at its former URLs.
         let former = self.transport().former_urls(leader);
         let timeout = if former.is_empty() { Duration::MAX } else { MOVED_TIMEOUT };
+
+        // A query for the TTL waits for apply on the leader, and renewals must not queue behind it.
         let pool = if path == TTL_PATH { &self.inner().calls } else { &self.inner().renewal_calls };
-        let present = urls.len();
-        let mut has_responded = false;
         let mut raft = self.inner().shared.raft.subscribe();
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
         let call = Call { method: Method::POST, path: path.to_owned(), headers, body };
+
+        let mut has_responded = false;
         for (position, url) in urls.into_iter().chain(former).enumerate() {
-            let is_former = position >= present;
+            // The former URLs are only for a leader that does not respond at its current ones.
+            let is_former = position >= current_count;
             if is_former && has_responded {
                 break;
             }
+
             let limit = deadline.saturating_duration_since(Instant::now()).min(timeout);
             let response = tokio::select! {
                 response = pool.call(&url, &call, limit) => response,
@@ -232,6 +253,7 @@ impl Handle {
                 _ = self.stopped() => return Err(EtcdError::Stopped),
             };
             has_responded |= response.is_ok();
+
             match response {
                 // A "not found" from a former URL of the leader proves nothing, because another
                 // server may use that URL by now.
@@ -239,7 +261,7 @@ impl Handle {
                     return Err(EtcdError::LeaseNotFound);
                 }
                 Ok(response) if response.status == StatusCode::OK => {
-                    if let Some(found) = read(response.body) {
+                    if let Some(found) = decode(response.body) {
                         return Ok(Some(found));
                     }
                     tracing::warn!(%leader, url, path, "leader's response cannot be read");
@@ -254,12 +276,14 @@ impl Handle {
     }
 }
 
-fn renewed_ttl(id: LeaseId, body: Bytes) -> Option<i64> {
+/// Returns `None` if the body is malformed or is about another lease.
+fn decode_renewed_ttl(id: LeaseId, body: Bytes) -> Option<i64> {
     let response = pb::LeaseKeepAliveResponse::decode(body).ok()?;
     (response.id == id.0).then_some(response.ttl)
 }
 
-fn time_to_live(id: LeaseId, body: Bytes) -> Option<LeaseTtl> {
+/// Returns `None` if the body is malformed or is about another lease.
+fn decode_time_to_live(id: LeaseId, body: Bytes) -> Option<LeaseTtl> {
     let response = LeaseInternalResponse::decode(body).ok()?.lease_time_to_live_response?;
     (response.id == id.0).then_some(LeaseTtl {
         ttl_seconds: response.ttl,
@@ -269,7 +293,7 @@ fn time_to_live(id: LeaseId, body: Bytes) -> Option<LeaseTtl> {
 }
 
 /// Waits briefly before a retry. Returns an error if the deadline would pass during the wait.
-pub(crate) async fn pause(deadline: Instant) -> Result<(), EtcdError> {
+pub(crate) async fn back_off(deadline: Instant) -> Result<(), EtcdError> {
     if Instant::now() + RETRY_BACKOFF >= deadline {
         return Err(EtcdError::Timeout);
     }

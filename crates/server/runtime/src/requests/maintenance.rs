@@ -61,7 +61,9 @@ impl Handle {
     /// `Stopped` when the server stops.
     pub async fn defragment(&self) -> Result<Defragmented, EtcdError> {
         let shared = &self.inner().shared;
-        let (began, size_before) = (Instant::now(), shared.state.sizes().total_bytes);
+        let began = Instant::now();
+        let size_before = shared.state.sizes().total_bytes;
+
         let (done, finished) = oneshot::channel();
         self.send(Message::Flush(ToFlush::Defragment(done)));
         let result = tokio::select! {
@@ -69,7 +71,8 @@ impl Handle {
             () = self.streams_closing() => return Err(EtcdError::Stopped),
         };
 
-        let (took, size) = (began.elapsed(), shared.state.sizes().total_bytes);
+        let took = began.elapsed();
+        let size = shared.state.sizes().total_bytes;
         shared.stats.defragments.observe(took);
         tracing::info!(size_before, size, ?took, "finished defragmenting the database");
         Ok(result)
@@ -89,16 +92,15 @@ impl Handle {
                 (machine.store().pending_compaction(), machine.store().current_revision())
             })
             .await;
+
+        // A compaction has its hash only after it has finished.
         if pending == Some(revision) {
             let _ = tokio::time::timeout(COMPACTION_TIMEOUT, self.wait_compacted(revision)).await;
         }
-        match self
-            .inner()
-            .shared
-            .compaction_hashes
-            .at(revision)
-            .filter(|_| revision > Revision::ZERO)
-        {
+
+        // Revision 0 asks for the latest revision, not for a compaction at revision 0.
+        let of_compaction = self.inner().shared.compaction_hashes.at(revision);
+        match of_compaction.filter(|_| revision > Revision::ZERO) {
             Some(hash) => Ok((hash, current)),
             None => self.hash_kv(revision).await,
         }
@@ -110,10 +112,13 @@ impl Handle {
     /// `Stopped` if the database cannot be read.
     pub async fn hash(&self) -> Result<(u32, Revision), EtcdError> {
         let (AllRows { overlay, view, revision }, ()) = self.all_rows(|_, _| ()).await?;
+
         self.blocking(move |inner, wanted| {
-            let (shared, began) = (&inner.shared, Instant::now());
+            let began = Instant::now();
+            let buckets =
+                Bucket::ALL.into_iter().filter(|bucket| !UNHASHED_BUCKETS.contains(bucket));
             let mut hash = 0;
-            for bucket in Bucket::ALL.into_iter().filter(|it| !UNHASHED_BUCKETS.contains(it)) {
+            for bucket in buckets {
                 hash = crc32c_append(hash, bucket.name());
                 let scanned = Reader::new(&overlay, &view).scan(bucket, b"", &mut |key, value| {
                     if bucket != Bucket::Meta || !UNHASHED_ROWS.contains(&key) {
@@ -124,7 +129,8 @@ impl Handle {
                 });
                 settle(inner, scanned.map(Ok).map_err(|error| read_error(&error)))?;
             }
-            shared.stats.hashes.observe(began.elapsed());
+
+            inner.shared.stats.hashes.observe(began.elapsed());
             Ok((hash, revision))
         })
         .await
@@ -155,11 +161,14 @@ impl Handle {
         if target == former {
             return Ok(());
         }
-        if !self.membership().voters().any(|it| it.id == target) {
+        if !self.membership().voters().any(|voter| voter.id == target) {
             return Err(EtcdError::BadLeaderTransferee);
         }
+
         tracing::info!(local = %shared.local, %target, "leadership transfer starting");
         self.send(Input::TransferLeader(target));
+
+        // Any new leader ends the wait, because a third member may win the election.
         let mut raft = shared.raft.subscribe();
         let moved = raft.wait_for(|view| view.leader.is_some_and(|leader| leader != former));
         match tokio::time::timeout_at(self.deadline(), moved).await {

@@ -28,6 +28,7 @@ impl Handle {
         self.check_strictly(|membership, connections| {
             membership.check_add(is_learner, connections, rule)
         })?;
+
         let change_type =
             if is_learner { ConfChangeType::AddLearnerNode } else { ConfChangeType::AddNode };
         let context = membership::json::conf_change_context(&member, false);
@@ -57,6 +58,7 @@ impl Handle {
         self.change_members(ConfChangeType::UpdateNode, id, context).await
     }
 
+    /// Runs `check`, unless `--strict-reconfig-check` is off.
     fn check_strictly(
         &self,
         check: impl FnOnce(&Membership, &Connections) -> Result<(), EtcdError>,
@@ -67,6 +69,7 @@ impl Handle {
         check(&self.membership(), &self.connections())
     }
 
+    /// Returns since when each peer has been connected, in milliseconds after this member's start.
     fn connections(&self) -> Connections {
         let inner = self.inner();
         let now = std::time::Instant::now();
@@ -74,6 +77,7 @@ impl Handle {
             let since = at.saturating_duration_since(inner.started);
             u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
         };
+
         let ids: Vec<NodeId> = self.membership().members.keys().copied().collect();
         let active = ids.into_iter().filter_map(|id| {
             inner.router.transport.active_since(id).map(|since| (id, millis(since)))

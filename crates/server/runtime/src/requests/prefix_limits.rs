@@ -10,12 +10,12 @@ use types::EtcdError;
 
 use crate::handle::Handle;
 
-/// The longest sleep of a waiting write, after which it sees a changed limit.
+/// The longest sleep of a waiting write, so that the write notices a changed limit.
 const POLL_MAX: Duration = Duration::from_millis(100);
 /// A write that has waited for a prefix does not wait for it again, unless its debt exceeds this. Two
 /// busy prefixes are rarely free of debt at the same moment, so a write to both would never pass.
 const DEBT_TOLERATED: Duration = Duration::from_secs(1);
-/// How often a write looks whether those in flight have left room for it.
+/// How often a write checks whether the writes in flight have left room for it.
 const IN_FLIGHT_POLL: Duration = Duration::from_millis(5);
 /// The writes that wait for one prefix may take this part of the memory limit, up to the size below.
 /// That is a small part of the memory for requests, which other prefixes need too.
@@ -38,7 +38,7 @@ impl Handle {
         self.limits().usage()
     }
 
-    /// Lets a write pass if that needs neither a wait nor a look at the keys.
+    /// Lets a write pass if it need not wait, and no keys must be read to decide that.
     ///
     /// # Errors
     /// The claims for [`Handle::wait_for_limits`].
@@ -72,34 +72,37 @@ impl Handle {
         // left for the write itself, or for the refusal.
         let began = Instant::now();
         let timeout = self.options().timing.request_timeout();
-        let until = began + deadline.map_or(timeout, |at| timeout.min(at - began)) / 5 * 4;
+        let timeout = deadline.map_or(timeout, |deadline| timeout.min(deadline - began));
+        let until = began + timeout / 5 * 4;
 
         // A write that cannot fit must not wait to learn that.
         self.check_sizes(write, &mut claims, writer, until).await?;
 
-        // The write waits in one line at a time, and holds nothing in the other accounts. So it delays
-        // no writes that this limit does not cover, such as those of a parent prefix.
+        // The write waits in one queue at a time, and holds nothing in the other accounts. So it
+        // delays no writes that this limit does not cover, such as those of a parent prefix.
         let mut has_waited = vec![false; claims.len()];
-        let mut last: Option<(usize, Pass)> = None;
-        while let Some((delay, next)) =
-            self.slowest(&claims, &has_waited, last.as_ref().map(|it| it.0))
-        {
-            drop(last.take());
+        let mut passed = None;
+        let mut held: Option<Pass> = None;
+        while let Some((delay, next)) = self.slowest(&claims, &has_waited, passed) {
+            drop(held.take());
             if delay > until - Instant::now() {
                 return Err(self.refuse_for_rate(&claims[next], writer));
             }
-            last = Some((next, self.wait_for_rate(&claims[next], writer, until).await?));
+
+            held = Some(self.wait_for_rate(&claims[next], writer, until).await?);
+            passed = Some(next);
             has_waited[next] = true;
         }
 
         // The keys may have changed meanwhile.
-        if last.is_some() {
+        if passed.is_some() {
             self.check_sizes(write, &mut claims, writer, until).await?;
         }
         Ok(Pass::new(claims))
     }
 
-    /// Returns the longest wait and the position of its claim, except for the one that has just `passed`.
+    /// Returns the longest wait and the position of its claim, or `None` if no claim must wait. Skips
+    /// the claim that has just `passed`.
     fn slowest(
         &self,
         claims: &[Claim],
@@ -115,18 +118,24 @@ impl Handle {
                 account.delay_in_line(now)
             }
         };
+
         let others = (0..claims.len()).filter(|position| Some(*position) != passed);
-        others.map(|position| (delay(position), position)).max().filter(|it| !it.0.is_zero())
+        let (longest, position) = others.map(|position| (delay(position), position)).max()?;
+        if longest.is_zero() { None } else { Some((longest, position)) }
     }
 
+    /// Waits until the rate limit of one claim lets the write pass, and reserves its bytes.
     async fn wait_for_rate(
         &self,
         claim: &Claim,
         writer: &str,
         until: Instant,
     ) -> Result<Pass, LimitError> {
-        let (account, now) = (&claim.account, self.limits().now());
+        let account = &claim.account;
+        let now = self.limits().now();
         let refuse = || self.refuse_for_rate(claim, writer);
+
+        // Waiting writes hold memory, so each prefix admits only a limited size of them.
         let memory_bytes = (self.memory_limit_bytes() / WAITING_DIVISOR).min(WAITING_BYTES_MAX);
         let _waiter = claim.wait(writer, memory_bytes as u64, now).ok_or_else(refuse)?;
 
@@ -158,7 +167,9 @@ impl Handle {
         let mut has_caught_up = false;
         loop {
             let overfull = self.with_machine(|machine| {
-                claims.iter_mut().for_each(|claim| claim.measure(write, machine.store()));
+                for claim in claims.iter_mut() {
+                    claim.measure(write, machine.store());
+                }
                 claims.iter().position(|claim| !claim.fits())
             });
             let Some(position) = overfull.await else { return Ok(()) };
@@ -172,9 +183,8 @@ impl Handle {
                 // Only reservations are in the way. Their writes may fail, or be applied already, so wait.
                 sleep(IN_FLIGHT_POLL).await;
             } else {
-                return Err(LimitError::Refused(
-                    claim.refuse_for_size(writer, self.limits().now()),
-                ));
+                let refusal = claim.refuse_for_size(writer, self.limits().now());
+                return Err(LimitError::Refused(refusal));
             }
         }
     }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use types::{EtcdError, NodeId};
 
 use crate::handle::Handle;
-use crate::requests::leases::pause;
+use crate::requests::leases::back_off;
 
 /// The path on the peer port, to which the learner's ID is appended as a decimal number.
 pub(crate) const PATH: &str = "/members/promote/";
@@ -42,21 +42,28 @@ impl Handle {
     /// reconfiguration check and of the proposal.
     pub async fn promote_member(&self, id: NodeId, token: Option<&[u8]>) -> Promoted {
         let deadline = self.deadline();
+
+        // The learner may have just been added through another member.
         self.linearize().await?;
         promotion::check_learner(&self.inner().shared.summary, id)?;
+
         loop {
-            let promoted = match self.leader_by(deadline).await? {
-                leader if leader == self.local() => self.promote_here(id).await,
-                leader => self.forward_promotion(leader, id, token, deadline).await,
+            let leader = self.leader_by(deadline).await?;
+            let promoted = if leader == self.local() {
+                self.promote_here(id).await
+            } else {
+                self.forward_promotion(leader, id, token, deadline).await
             };
             match promoted {
-                Err(EtcdError::NotLeader) => pause(deadline).await?,
+                Err(EtcdError::NotLeader) => back_off(deadline).await?,
                 // The member was a learner when this call began. If it no longer is, an attempt
                 // whose response was lost has promoted it.
                 Ok(_) | Err(EtcdError::MemberNotLearner) => break,
                 Err(error) => return Err(error),
             }
         }
+
+        // The response must show the promotion, which this member may not have applied yet.
         self.linearize().await?;
         Ok(self.membership().members.values().cloned().collect())
     }
@@ -64,8 +71,8 @@ impl Handle {
     /// Promotes a learner if this member leads; fails with `NotLeader` otherwise.
     pub(crate) async fn promote_here(&self, id: NodeId) -> Promoted {
         let shared = &self.inner().shared;
-        let promoted = match promotion::prepare(&shared.raft, &shared.summary, &shared.options, id)
-        {
+        let prepared = promotion::prepare(&shared.raft, &shared.summary, &shared.options, id);
+        let promoted = match prepared {
             Ok(context) => self.change_members(ConfChangeType::AddNode, id, context).await,
             Err(error) => Err(error),
         };
@@ -85,6 +92,7 @@ impl Handle {
         let headers: HeaderMap = token.map(|token| (AUTHORIZATION, token)).into_iter().collect();
         let path = format!("{PATH}{}", id.0);
         let call = Call { method: Method::POST, path, headers, body: Bytes::new() };
+
         let member = self.membership().members.get(&leader).cloned();
         let mut raft = self.inner().shared.raft.subscribe();
         for url in member.unwrap_or_default().peer_urls {
@@ -97,8 +105,11 @@ impl Handle {
             if response.status == StatusCode::OK {
                 return json::members_from_json(&response.body).map_err(|_| EtcdError::NotLeader);
             }
-            let text = response.body.trim_ascii();
-            if let Some((error, ..)) = refusals().into_iter().find(|row| row.2.as_bytes() == text) {
+
+            // Several refusals share a status, so only the message identifies the error.
+            let body = response.body.trim_ascii();
+            let refusal = refusals().into_iter().find(|(_, _, message)| message.as_bytes() == body);
+            if let Some((error, ..)) = refusal {
                 return Err(error);
             }
         }

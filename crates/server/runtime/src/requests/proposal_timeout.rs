@@ -24,10 +24,12 @@ impl TimeoutFacts {
     /// Returns the error that names the most likely reason for the timeout: the previous leader was
     /// lost, or the connection.
     fn error(self) -> EtcdError {
-        let lost_meanwhile = self.leader_elected.is_some_and(|elected| {
+        // An election takes up to two election timeouts. So if a leader was elected this soon after
+        // the proposal, the proposal probably went to a leader that had already failed.
+        let was_leader_lost = self.leader_elected.is_some_and(|elected| {
             self.began < elected && self.began + 2 * self.election_timeout > elected
         });
-        if lost_meanwhile {
+        if was_leader_lost {
             EtcdError::TimeoutDueToLeaderFail
         } else if self.connected {
             EtcdError::Timeout
@@ -43,13 +45,14 @@ impl Handle {
         let timing = self.options().timing;
         let deadline = deadline.into_std();
         let began = deadline.checked_sub(timing.request_timeout()).unwrap_or(deadline);
-        TimeoutFacts {
+
+        let facts = TimeoutFacts {
             began,
             leader_elected: self.inner().shared.raft.leader_elected(),
             election_timeout: timing.election_timeout(),
             connected: self.connected_since(began),
-        }
-        .error()
+        };
+        facts.error()
     }
 
     /// Whether the connection to the leader has lasted since before `began`. If this member leads,
@@ -62,6 +65,7 @@ impl Handle {
         if leader != self.local() {
             return is_connected(leader);
         }
+
         let members: Vec<NodeId> = self.membership().members.keys().copied().collect();
         let others = members.iter().filter(|id| **id != leader && is_connected(**id)).count();
         others + 1 > members.len() / 2

@@ -55,31 +55,36 @@ pub struct ProposeReply {
 struct Registered<'a> {
     inner: &'a Inner,
     id: RequestId,
-    responded: bool,
+    has_outcome: bool,
     trail: Option<Trail>,
 }
 
 impl<'a> Registered<'a> {
     fn new(inner: &'a Inner, id: RequestId) -> Self {
-        Self { inner, id, responded: false, trail: Trail::current() }
+        Self { inner, id, has_outcome: false, trail: Trail::current() }
     }
 
     /// Records that the proposal has its outcome. It was removed from `waiters` at the same time,
     /// so dropping the guard need not do that.
-    fn responded(mut self, outcome: &Outcome, deadline: Instant) {
+    fn finish(mut self, outcome: &Outcome, deadline: Instant) {
         if let Some(trail) = &self.trail {
-            // A proposal that ends without an entry was refused at once, or has lost its leader.
-            let began = || deadline - self.inner.shared.options.timing.request_timeout();
-            let passage = outcome.passage.as_deref().copied();
-            trail.note(passage.unwrap_or_else(|| without_quorum(began().into_std())));
+            let times = match outcome.passage.as_deref() {
+                Some(times) => *times,
+                // A proposal that ends without an entry was refused at once, or has lost its leader.
+                None => {
+                    let began = deadline - self.inner.shared.options.timing.request_timeout();
+                    without_quorum(began.into_std())
+                }
+            };
+            trail.note(times);
         }
-        self.responded = true;
+        self.has_outcome = true;
     }
 }
 
 impl Drop for Registered<'_> {
     fn drop(&mut self) {
-        if !self.responded {
+        if !self.has_outcome {
             let passage = self.inner.shared.waiters.forget(self.id);
             if let Some(trail) = &self.trail {
                 trail.note(passage);
@@ -97,8 +102,10 @@ struct Pending<'a> {
 
 impl<'a> Pending<'a> {
     fn enter(count: &'a AtomicUsize, share: Option<Grant>) -> Result<Self, EtcdError> {
+        // The guard is created first, so that dropping it undoes the increment after a refusal too.
         let pending = Self { count, share };
-        if count.fetch_add(1, Ordering::Relaxed) >= PROPOSALS_PENDING_MAX {
+        let others = count.fetch_add(1, Ordering::Relaxed);
+        if others >= PROPOSALS_PENDING_MAX {
             return Err(EtcdError::RequestTooManyRequests);
         }
         Ok(pending)
@@ -108,6 +115,8 @@ impl<'a> Pending<'a> {
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
         self.count.fetch_sub(1, Ordering::Relaxed);
+
+        // If the share is still here, the proposal has no outcome, and its entry may be in flight.
         if let Some(share) = self.share.take()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
@@ -161,11 +170,14 @@ impl Handle {
         data: Bytes,
         stamp_bytes: usize,
     ) -> Result<ProposeReply, EtcdError> {
+        // Most entries are of a kind that even etcd 3.4 can apply, and need no further check.
         if let Some(kind) = Kind::of(&data).filter(|kind| !kind.is_known_to(None)) {
             self.require_all_can_apply(kind)?;
         }
+
         let size_max = self.options().max_request_bytes.saturating_add(stamp_bytes as u64);
         let outcome = self.submit(&client, id, data, size_max).await?;
+
         let Outcome { reply, revision, term, open, .. } = outcome;
         match reply? {
             Reply::V3(result) => Ok(ProposeReply { response: result?, revision, term, open }),
@@ -180,12 +192,13 @@ impl Handle {
         let membership = self.membership();
         let unable = shared.releases.unable(kind, &membership, shared.local);
         let Some(member) = unable else { return Ok(()) };
-        let release = shared.releases.of(member.id).map_or("unknown".into(), |it| it.to_string());
+
+        let release = shared.releases.of(member.id);
+        let release = release.map_or("unknown".into(), |release| release.to_string());
         tracing::warn!(
             member = member.label(),
             release,
-            "refused a request that a member could not \
-            apply; upgrade or start that member"
+            "refused a request that a member could not apply; upgrade or start that member"
         );
         Err(EtcdError::NotCapable)
     }
@@ -201,12 +214,15 @@ impl Handle {
         author: &Author<'_>,
     ) -> impl Future<Output = Result<Result<Event, V2Error>, EtcdError>> + Send + use<'_> {
         let memory_check = self.key_memory_check(|| apply::Addition::of_v2(&request));
+
+        // As in `propose`, the future holds only the encoded request.
         let id = self.next_id();
         request.id = id.0;
         let mut data = Vec::with_capacity(request.encoded_len() + author.field_max_bytes());
         request.encode_into(&mut data);
         self.stamp(&mut data, author);
         let data = Bytes::from(data);
+
         async move {
             if let Some(check) = memory_check {
                 check.await?;
@@ -218,6 +234,7 @@ impl Handle {
         }
     }
 
+    /// Proposes a configuration change, and returns the members after it is applied.
     pub(crate) async fn change_members(
         &self,
         change_type: ConfChangeType,
@@ -228,20 +245,24 @@ impl Handle {
         let _pending = Pending::enter(&self.inner().pending, None)?;
         let id = self.inner().shared.next_id();
         let change = ConfChange { id: id.0, change_type, node_id: node_id.0, context };
+
+        // `NoLeader` means that raft has not accepted the change, so a retry cannot apply it twice.
         let outcome = loop {
             let leader = self.wait_for_leader(deadline).await?;
             let outcome = self.change_and_wait(id, leader, change.clone(), deadline).await?;
             match outcome.reply {
-                Err(EtcdError::NoLeader) => self.pause(deadline).await?,
+                Err(EtcdError::NoLeader) => self.back_off(deadline).await?,
                 _ => break outcome,
             }
         };
+
         match outcome.reply? {
             Reply::Members(result) => result.map_err(|error| error.to_etcd_error()),
             Reply::V3(_) | Reply::V2(_) => Err(EtcdError::Unhealthy),
         }
     }
 
+    /// Like [`Self::try_submit`], and counts a failure in the metrics.
     async fn submit(
         &self,
         client: &Client,
@@ -269,12 +290,18 @@ impl Handle {
         if data.len() as u64 > size_max {
             return Err(EtcdError::RequestTooLarge);
         }
+
+        // Take the client's share of the write capacity. This wait and those below are rare, so
+        // their futures are boxed. That keeps the future of each request small, which matters
+        // because every caller copies it.
         let cost = data.len().max(PROPOSAL_MIN_BYTES);
         let share = match client.try_acquire(Resource::Writes, cost) {
             Some(share) => share,
             None => {
                 let mut demand = Demand::from(cost);
-                // A larger request has its memory already, and a burst of them takes long to write.
+                // Only a small request counts towards the queue's size and gets the request
+                // timeout. A larger one has its memory already, and a burst of them takes long to
+                // write.
                 if data.len() <= limits::REQUEST_SMALL_BYTES {
                     demand.waiting_bytes = data.len();
                     demand.timeout = inner.shared.options.timing.request_timeout();
@@ -284,26 +311,30 @@ impl Handle {
         };
         let mut pending = Pending::enter(&inner.pending, Some(share))?;
         let deadline = self.deadline();
+
+        // Let apply catch up. If it does not, the error is not a timeout: nothing was proposed.
         while let Err(error) =
             check_lag(inner.shared.raft.committed(), inner.shared.state.applied())
         {
-            Box::pin(self.pause(deadline)).await.map_err(|_| error)?;
+            Box::pin(self.back_off(deadline)).await.map_err(|_| error)?;
         }
+
         loop {
-            // Waiting for a leader is rare, so this future is boxed. That keeps the future of each
-            // request small, which matters because every caller copies it.
             let leader = match self.leader() {
                 None => Box::pin(self.wait_for_leader(deadline)).await?,
                 Some(leader) => leader,
             };
+
             let (sender, receiver) = oneshot::channel();
             let proposal = Proposal { id, leader: Some(leader), data: data.clone(), sender };
             let queued = inner.router.queues.raft.propose(proposal, inner.shared.proposal_bytes());
             queued.map_err(|_| EtcdError::RequestTooManyRequests)?;
+
             let outcome = self.outcome(id, receiver, deadline).await?;
             match outcome.reply {
-                Err(EtcdError::NoLeader) => Box::pin(self.pause(deadline)).await?,
+                Err(EtcdError::NoLeader) => Box::pin(self.back_off(deadline)).await?,
                 _ => {
+                    // Release the share now. Dropping `pending` would hold it for a while longer.
                     pending.share = None;
                     return Ok(outcome);
                 }
@@ -316,12 +347,13 @@ impl Handle {
         self.leader_by(deadline).await
     }
 
-    /// Waits briefly before retrying a proposal that raft did not accept.
-    async fn pause(&self, deadline: Instant) -> Result<(), EtcdError> {
+    /// Waits briefly before a retry. Fails if the deadline has passed.
+    async fn back_off(&self, deadline: Instant) -> Result<(), EtcdError> {
         tokio::time::sleep_until(deadline.min(Instant::now() + RETRY_BACKOFF)).await;
         if Instant::now() >= deadline { Err(self.timeout_error(deadline)) } else { Ok(()) }
     }
 
+    /// Proposes a configuration change once, and waits for its outcome.
     async fn change_and_wait(
         &self,
         id: RequestId,
@@ -334,12 +366,14 @@ impl Handle {
         let (sender, receiver) = oneshot::channel();
         inner.shared.waiters.propose(leader, term, [(id, sender)]);
         let registered = Registered::new(inner, id);
-        // The leader may have changed after it was read above. In that case `waiters` learned of
+
+        // The leader may have changed after the caller read it. In that case `waiters` learned of
         // the change before this proposal was registered, and will not reject it. So it is rejected
         // here.
         if inner.shared.raft.view().leader != Some(leader) {
             return Ok(Outcome::not_taken());
         }
+
         let input = Input::ProposeConfChange(id, change);
         inner.router.queues.raft.command(input).map_err(|_| EtcdError::RequestTooManyRequests)?;
         let outcome = self.outcome(id, receiver, deadline).await;
@@ -347,6 +381,7 @@ impl Handle {
         outcome
     }
 
+    /// Waits for the outcome of a queued proposal.
     async fn outcome(
         &self,
         id: RequestId,
@@ -354,11 +389,13 @@ impl Handle {
         deadline: Instant,
     ) -> Result<Outcome, EtcdError> {
         let registered = Registered::new(self.inner(), id);
-        // The receiver is dropped first, so raft cannot register the proposal after it is forgotten.
+
+        // The receiver is dropped before the guard, so raft cannot register the proposal after the
+        // guard has removed it from `waiters`.
         let outcome = timeout_at(deadline, receiver).await;
         match outcome {
             Ok(Ok(outcome)) => {
-                registered.responded(&outcome, deadline);
+                registered.finish(&outcome, deadline);
                 Ok(outcome)
             }
             Ok(Err(_)) => Err(EtcdError::Stopped),

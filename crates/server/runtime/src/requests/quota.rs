@@ -13,7 +13,7 @@ use types::EtcdError;
 
 use crate::handle::Handle;
 
-/// How often the first waiting write looks for space.
+/// How often the first waiting write checks for space.
 const SPACE_POLL: Duration = Duration::from_millis(5);
 
 impl Handle {
@@ -33,9 +33,11 @@ impl Handle {
         } else {
             None
         };
+
         if cost <= 0 || self.inner().shared.quota.is_below(100, cost) {
             return Ok(reservation);
         }
+
         if !self.with_machine(|machine| self.inner().shared.quota.has_alarm(machine)).await {
             Box::pin(self.raise_alarm(cost)).await;
         }
@@ -52,8 +54,10 @@ impl Handle {
         drop(self.propose_encoded(self.inner().own_client.clone(), id, request, 0).await);
     }
 
+    /// Reserves space for a write. Near the quota, waits while a compaction makes room.
     async fn wait_for_space(&self, bytes: u64) -> Result<Reservation, EtcdError> {
-        let (shared, options) = (&self.inner().shared, self.options());
+        let shared = &self.inner().shared;
+        let options = self.options();
         let sizes = || {
             let uncommitted = shared.state.uncommitted_bytes();
             (shared.quota.used_bytes(), uncommitted)
@@ -61,24 +65,31 @@ impl Handle {
         if let Some(reservation) = shared.quota.gate.pass(bytes, sizes()) {
             return Ok(reservation);
         }
+
+        // Writes wait in order of arrival, and only the first one polls for space.
         let quota_bytes = options.quota_bytes.unsigned_abs();
         let admitted = async {
             let mut turn = shared.quota.gate.turn(bytes).await;
             loop {
-                let reservation = turn.reserve(sizes());
-                if let Some(reservation) = reservation
-                    .or_else(|| turn.take_from_reserve(sizes(), quota_bytes, Instant::now()))
-                {
+                let reservation = turn
+                    .reserve(sizes())
+                    .or_else(|| turn.take_from_reserve(sizes(), quota_bytes, Instant::now()));
+                if let Some(reservation) = reservation {
                     return reservation;
                 }
+
                 self.send(Message::Duties(ToDuties::CheckSpace));
                 tokio::time::sleep(SPACE_POLL).await;
             }
         };
         let in_time = tokio::time::timeout(options.timing.request_timeout(), admitted).await;
+        if let Ok(reservation) = in_time {
+            return Ok(reservation);
+        }
+
         // A slow compaction is no reason to refuse a write that fits, or to raise the alarm.
-        let late = || shared.quota.gate.reserve(bytes, sizes(), quota_bytes);
-        in_time.ok().or_else(late).ok_or(EtcdError::RequestTooManyRequests)
+        let reservation = shared.quota.gate.reserve(bytes, sizes(), quota_bytes);
+        reservation.ok_or(EtcdError::RequestTooManyRequests)
     }
 
     /// Checks a transaction like [`Handle::check_space`].
@@ -90,6 +101,7 @@ impl Handle {
         txn: &TxnRequest,
     ) -> Result<Option<Reservation>, EtcdError> {
         let cost = apply::txn_cost(txn);
+
         // Old releases apply nested puts in spite of the alarm, and would diverge from this member.
         // So such a transaction is kept out of the log.
         let mut ops = txn.success.iter().chain(&txn.failure);
@@ -105,6 +117,7 @@ impl Handle {
                 return Err(EtcdError::NoSpace);
             }
         }
+
         self.check_space(cost).await
     }
 }

@@ -1,5 +1,5 @@
-//! Reads of this member's state. A read holds the lock on the replicated state only briefly. Reads
-//! that take long or use files run on blocking threads.
+//! Reads of this member's v3 keys. A read holds the lock on the replicated state only briefly.
+//! Reads that take long or use files run on blocking threads.
 //!
 //! Owns:       nothing.
 //! Uses:       `mvcc`'s cursors, `readers`, `read_threads`.
@@ -15,24 +15,23 @@ use std::time::Instant;
 use member::Shared;
 use member::shared::history::OverlayHistory;
 use member::shared::state::AllRows;
-use member::v2_watch::key_changes::{self, V2Changes};
 use mvcc::kv::Pair;
 use mvcc::{
-    CursorStep, HashReply, HistoryError, Latest, NoHistory, OpReply, RangeCursor, RangeReply,
-    TxnReply, Unlimited,
+    CursorStep, HashReply, HistoryError, Latest, NoHistory, OpReply, RangeReply, TxnReply,
+    Unlimited,
 };
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RangeRequest, TxnRequest};
 use shares::{Grant, Resource};
 use tokio::sync::oneshot;
 use tokio::time::timeout_at;
-use types::{EtcdError, Revision, V2Error, limits};
-use v2store::{Event, Subtree};
+use types::{EtcdError, Revision, limits};
 
 use crate::handle::{Handle, Inner};
-use crate::requests::response_budget::{Budget, Unanswered};
+use crate::requests::response_budget::{Budget, BudgetError};
 use crate::requests::rows::{blocking_rows, read_without_blocking, settle};
 use crate::requests::trail::Wait;
+use crate::threads::inbox::Full;
 use crate::threads::read_threads;
 
 /// A transaction first runs while holding the lock on the replicated state. In this time, its
@@ -45,25 +44,6 @@ pub(crate) const SHORT_READ_PAIRS: usize = 16;
 /// The memory of a pair in a response, in addition to its encoding.
 const PAIR_BYTES: usize = 32;
 
-/// The result of a range request, returned in chunks. All chunks show the revision at which the
-/// range started. The stream does not protect this revision from compaction, because the reader
-/// decides how long reading takes. If a compaction removes the revision, the stream ends with an
-/// error.
-pub struct RangeStream {
-    handle: Handle,
-    /// The position in the range. `None` while a chunk is being read, and after the last chunk.
-    cursor: Option<RangeCursor>,
-}
-
-/// A chunk of a [`RangeStream`].
-#[derive(Debug)]
-pub struct RangeChunk {
-    /// Key-value pairs in their stored form.
-    pub kvs: Vec<Pair>,
-    /// Only in the last chunk: the totals of the whole range, without key-value pairs.
-    pub summary: Option<RangeReply>,
-}
-
 impl Handle {
     /// Waits until this member has applied everything that was committed when the call started.
     ///
@@ -71,16 +51,21 @@ impl Handle {
     /// The reason why it could not be confirmed in time that everything committed is applied.
     pub async fn linearize(&self) -> Result<(), EtcdError> {
         let shared = &self.inner().shared;
+
+        // The only member of a cluster needs no read index: no other member can acknowledge a write.
         if shared.is_up_to_date() {
             return Ok(());
         }
+
         let stats = &shared.stats;
         let _wait = Wait::begin(|began| shared.waiters.read_passage(began));
         let (sender, receiver) = oneshot::channel();
-        if self.inner().router.queues.raft.read(sender).is_err() {
+        let queued = self.inner().router.queues.raft.read(sender);
+        if let Err(Full) = queued {
             stats.read_indexes_failed.add(1);
             return Err(EtcdError::RequestTooManyRequests);
         }
+
         match timeout_at(self.deadline(), receiver).await {
             Ok(Ok(result)) => result.inspect_err(|_| stats.read_indexes_failed.add(1)),
             Ok(Err(_)) => Err(EtcdError::Stopped),
@@ -105,15 +90,21 @@ impl Handle {
     ) -> Result<(RangeReply, Option<Grant>), EtcdError> {
         let shared = &self.inner().shared;
         shared.stats.ranges.add(1);
+
+        // Most ranges are small, so try one step on this thread first.
         let threads = {
             let published = shared.state.read_async().await;
             let store = published.machine.store();
             let mut cursor = store.cursor(request)?;
             let is_done = cursor.step(store, limits::RANGE_CHUNK_KEYS)? == CursorStep::Done;
+
+            // All values are in memory, so the reply can be built without the lock.
             if is_done && !cursor.needs_history() {
                 drop(published);
                 return Ok((self.settle(cursor.into_reply(&NoHistory, &Unlimited))?, None));
             }
+
+            // A few values from the page cache take less time than a switch to another thread.
             let is_short = is_done && cursor.pending() <= SHORT_READ_PAIRS;
             if is_short
                 && let Some(reply) =
@@ -131,7 +122,7 @@ impl Handle {
         let read = self.read_within_budget(threads, None, move |inner, wanted, budget| {
             range_in_steps(inner, wanted, budget, &request)
         });
-        Box::pin(read).await.map_err(Unanswered::into_read_error)
+        Box::pin(read).await.map_err(BudgetError::into_read_error)
     }
 
     /// Responds to a transaction that only reads (`mvcc::is_read_only`) from this member's state.
@@ -168,11 +159,12 @@ impl Handle {
             return Ok((reply, None));
         }
 
-        let (threads, request) = (threads_for(reads_single_keys(request)), request.clone());
+        let threads = threads_for(reads_single_keys(request));
+        let request = request.clone();
         let read = self.read_within_budget(threads, None, move |inner, wanted, budget| {
             read_txn_in_steps(inner, wanted, budget, &request)
         });
-        Box::pin(read).await.map_err(Unanswered::into_read_error)
+        Box::pin(read).await.map_err(BudgetError::into_read_error)
     }
 
     /// Returns `None` if the transaction reads many keys, or would have to wait for the disk.
@@ -180,6 +172,8 @@ impl Handle {
         let shared = &self.inner().shared;
         let published = shared.state.read_async().await;
         let store = published.machine.store();
+
+        // Evaluate the compares, which choose the branch.
         let mut txn = store.read_txn(request);
         if txn.step(store, READ_TXN_STEP_KEYS)? == CursorStep::More {
             return Ok(None);
@@ -189,8 +183,9 @@ impl Handle {
         } else {
             Some(self.settle(txn.decide(&NoHistory))?)
         };
-
         let Some(mut branch) = branch else { return Ok(None) };
+
+        // Read the ranges of that branch.
         if branch.step(store, READ_TXN_STEP_KEYS)? == CursorStep::More {
             return Ok(None);
         }
@@ -199,6 +194,8 @@ impl Handle {
                 branch.into_reply(rows, memory)
             }));
         }
+
+        // All values are in memory, so the reply can be built without the lock.
         drop(published);
         self.settle(branch.into_reply(&NoHistory, &Unlimited)).map(Some)
     }
@@ -207,89 +204,24 @@ impl Handle {
     /// disk. Returns `None` if the key is gone or the member stops.
     #[must_use]
     pub fn load_pair(&self, latest: &Latest) -> Option<Pair> {
-        let (state, mut latest) = (&*self.inner().shared.state, latest.clone());
+        let state = &*self.inner().shared.state;
+        let mut latest = latest.clone();
         for _ in 0..2 {
             if let Some(pair) = self.settle(state.load(&latest).map(Ok)).ok()? {
                 return Some(pair);
             }
-            latest =
-                state.blocking_read().machine.store().latest(latest.without_value().key)?.clone();
+
+            // The key has changed, and a compaction has deleted the pair. Try its current pair.
+            let published = state.blocking_read();
+            latest = published.machine.store().latest(latest.without_value().key)?.clone();
         }
         None
-    }
-
-    /// Returns a node of this member's v2 tree.
-    ///
-    /// # Errors
-    /// Errors of the v2 tree.
-    pub async fn v2_get(
-        &self,
-        path: &str,
-        recursive: bool,
-        sorted: bool,
-    ) -> Result<Event, V2Error> {
-        let found = self.with_machine(|machine| machine.v2().get(path, recursive, sorted)).await;
-        self.inner().shared.stats.v2.read(recursive, found.is_ok());
-        found
-    }
-
-    /// Like [`Handle::v2_get`], but returns `None` if the response is not small.
-    ///
-    /// # Errors
-    /// Errors of the v2 tree.
-    pub async fn v2_get_small(
-        &self,
-        path: &str,
-        recursive: bool,
-    ) -> Result<Option<Event>, V2Error> {
-        let bytes_max = limits::RESPONSE_SMALL_BYTES;
-        let found =
-            self.with_machine(|machine| machine.v2().get_within(path, recursive, bytes_max)).await;
-        self.inner().shared.stats.v2.read(recursive, found.is_ok());
-        found
-    }
-
-    /// Continues [`Handle::v2_get_small`] on a thread, and returns the response with its memory.
-    ///
-    /// # Errors
-    /// `RequestTooManyRequests` if the client's wait for a thread or memory fails.
-    pub async fn v2_get_large(
-        &self,
-        path: String,
-        recursive: bool,
-    ) -> Result<(Result<Event, V2Error>, Option<Grant>), EtcdError> {
-        let read = self.read_within_budget(Resource::LongReads, None, move |inner, _, budget| {
-            let subtree = inner.shared.state.blocking_read().machine.v2().subtree(&path, recursive);
-            budget.scanned(subtree.as_ref().map_or(0, Subtree::response_bytes))?;
-            Ok(subtree.map(Subtree::into_event))
-        });
-        read.await.map_err(Unanswered::into_read_error)
-    }
-
-    /// Searches one chunk of the v2 history before the index `before` for the changes of a path.
-    ///
-    /// # Errors
-    /// `Stopped`.
-    pub async fn v2_changes(&self, path: String, before: u64) -> Result<V2Changes, EtcdError> {
-        self.blocking(move |inner, _| {
-            settle(inner, key_changes::changes_of(&inner.shared, &path, before).map(Ok))
-        })
-        .await
     }
 
     /// Returns the number of reads in progress that protect a revision from compaction.
     #[must_use]
     pub fn open_reads(&self) -> usize {
         self.inner().shared.readers.count()
-    }
-
-    /// Starts a range that is returned in chunks.
-    ///
-    /// # Errors
-    /// The errors of the request itself.
-    pub async fn range_stream(&self, request: &RangeRequest) -> Result<RangeStream, EtcdError> {
-        let cursor = self.with_machine(|machine| machine.store().cursor(request)).await?;
-        Ok(RangeStream { handle: self.clone(), cursor: Some(cursor) })
     }
 
     /// Returns the hash of the key-value history up to `revision`; 0 means the latest revision.
@@ -303,7 +235,9 @@ impl Handle {
         };
         let (rows, plan) = self.all_rows(begin).await?;
         let (mut plan, open) = plan?;
+
         self.blocking(move |inner, wanted| {
+            // Scan the index in steps. `open` protects the revision from compaction meanwhile.
             let state = &inner.shared.state;
             let mut step =
                 || plan.step(state.blocking_read().machine.store(), limits::RANGE_CHUNK_KEYS);
@@ -311,6 +245,8 @@ impl Handle {
                 check_wanted(wanted)?;
             }
             drop(open);
+
+            // A compaction does not change `rows`, so hashing them needs no protection.
             let history = OverlayHistory { overlay: &rows.overlay, view: &rows.view };
             let began = Instant::now();
             let hash = settle(inner, plan.run(&history).map(Ok))?;
@@ -327,6 +263,7 @@ impl Handle {
         look: impl FnOnce(&Shared, &mvcc::Store) -> R + Copy + Send + 'static,
     ) -> Result<(AllRows, R), EtcdError> {
         loop {
+            // Subscribe before the check, or a notification right after it would be missed.
             let taken = self.inner().shared.state.rows_taken.notified();
             let found = self.blocking(move |inner, _| {
                 Ok(inner.shared.state.all_rows(|store| look(&inner.shared, store)))
@@ -334,6 +271,7 @@ impl Handle {
             if let Some(found) = found.await? {
                 return Ok(found);
             }
+
             tokio::select! {
                 () = taken => {}
                 _ = self.stopped() => return Err(EtcdError::Stopped),
@@ -357,65 +295,14 @@ impl Handle {
     }
 }
 
-impl RangeStream {
-    /// Whether the last chunk has been read.
-    #[must_use]
-    pub fn is_done(&self) -> bool {
-        self.cursor.is_none()
-    }
-
-    /// Reads the next chunk of the range. A chunk ends after `pairs_max` pairs, or with the pair
-    /// that reaches `bytes_max`. Returns `None` after the last chunk.
-    ///
-    /// # Errors
-    /// `Compacted` when a compaction has removed the revision that the range shows.
-    pub async fn next(
-        &mut self,
-        pairs_max: usize,
-        bytes_max: usize,
-    ) -> Result<Option<RangeChunk>, EtcdError> {
-        let Some(mut cursor) = self.cursor.take() else { return Ok(None) };
-        let read = self.handle.blocking(move |inner, wanted| {
-            let shared = &inner.shared;
-            let step = step_chunk(shared, wanted, &mut cursor, pairs_max.max(1))?;
-            let kvs = settle(inner, cursor.drain(bytes_max, &blocking_rows(inner)))?;
-            let is_last = step == CursorStep::Done && cursor.pending() == 0;
-            let summary = is_last.then(|| cursor.summary());
-            Ok((RangeChunk { kvs, summary }, cursor))
-        });
-        let (piece, cursor) = read.await?;
-        self.cursor = piece.summary.is_none().then_some(cursor);
-        Ok(Some(piece))
-    }
-}
-
-/// Reads from the range until there are enough pairs for a chunk or the range ends.
-fn step_chunk(
-    shared: &Shared,
-    wanted: &AtomicBool,
-    cursor: &mut RangeCursor,
-    pairs_max: usize,
-) -> Result<CursorStep, EtcdError> {
-    loop {
-        check_wanted(wanted)?;
-        let published = shared.state.blocking_read();
-        let store = published.machine.store();
-        if cursor.read_revision() < store.compacted_revision() {
-            return Err(EtcdError::Compacted);
-        }
-        let step = cursor.step_chunk(store, pairs_max, limits::RANGE_CHUNK_KEYS)?;
-        if step == CursorStep::Done || cursor.pending() >= pairs_max {
-            return Ok(step);
-        }
-    }
-}
-
+/// Reads a range on a thread, and releases the lock between the steps.
 fn range_in_steps(
     inner: &Inner,
     wanted: &AtomicBool,
     budget: &Budget<'_>,
     request: &RangeRequest,
 ) -> Result<RangeReply, EtcdError> {
+    // The revision is protected under the lock, so that no compaction can remove it first.
     let shared = &inner.shared;
     let published = shared.state.blocking_read();
     let mut cursor = published.machine.store().cursor(request)?;
@@ -427,10 +314,13 @@ fn range_in_steps(
     step_to_end(shared, wanted, budget, |store, keys| {
         Ok((cursor.step(store, keys)?, cursor.scan_bytes()))
     })?;
+
     let reply = settle(inner, cursor.into_reply(&blocking_rows(inner), budget))?;
-    budget.finish(memory_of(&reply.kvs)).map(|()| reply)
+    budget.finish(memory_of(&reply.kvs))?;
+    Ok(reply)
 }
 
+/// Like [`range_in_steps`], for a transaction that only reads.
 fn read_txn_in_steps(
     inner: &Inner,
     wanted: &AtomicBool,
@@ -441,6 +331,8 @@ fn read_txn_in_steps(
     let published = shared.state.blocking_read();
     let mut txn = published.machine.store().read_txn(request);
     let _open = shared.readers.open(txn.oldest_revision())?;
+
+    // The branch is not known yet, so the estimate covers both.
     let pairs = request.success.iter().chain(&request.failure).map(|op| match &op.request {
         Some(Request::RequestRange(range)) => published.machine.store().estimate_pairs(range),
         _ => 0,
@@ -448,24 +340,30 @@ fn read_txn_in_steps(
     let pairs = pairs.sum();
     drop(published);
 
+    // Evaluate the compares, which choose the branch.
     budget.expect_scan(pairs)?;
     step_to_end(shared, wanted, budget, |store, keys| {
         Ok((txn.step(store, keys)?, txn.scan_bytes()))
     })?;
     let mut branch = settle(inner, txn.decide(&blocking_rows(inner)))?;
 
+    // Read the ranges of that branch.
     step_to_end(shared, wanted, budget, |store, keys| {
         Ok((branch.step(store, keys)?, branch.scan_bytes()))
     })?;
     let reply = settle(inner, branch.into_reply(&blocking_rows(inner), budget))?;
-    budget.finish(reply.responses.iter().map(memory_of_operation).sum()).map(|()| reply)
+    budget.finish(reply.responses.iter().map(memory_of_operation).sum())?;
+    Ok(reply)
 }
 
+/// Whether each compare and each operation of a transaction reads only one key.
 fn reads_single_keys(txn: &TxnRequest) -> bool {
-    let mut requests = txn.success.iter().chain(&txn.failure).map(|op| &op.request);
+    let mut operations = txn.success.iter().chain(&txn.failure);
     txn.compare.iter().all(|compare| compare.range_end.is_empty())
-        && requests
-            .all(|it| matches!(it, Some(Request::RequestRange(it)) if it.range_end.is_empty()))
+        && operations.all(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) => range.range_end.is_empty(),
+            _ => false,
+        })
 }
 
 fn threads_for(is_short: bool) -> Resource {
@@ -488,7 +386,8 @@ pub(crate) fn memory_of_operation(reply: &OpReply) -> usize {
     }
 }
 
-/// Repeats `step`, which also returns the bytes that the scan has allocated so far.
+/// Repeats `step` until the scan is done, and releases the lock between the steps. `step` also
+/// returns the bytes that the scan has allocated so far.
 pub(crate) fn step_to_end(
     shared: &Shared,
     wanted: &AtomicBool,
@@ -505,6 +404,7 @@ pub(crate) fn step_to_end(
         if progress == CursorStep::Done {
             return Ok(());
         }
+
         // Yield between steps: if this thread were preempted during a step, it would block writes
         // until it ran again.
         std::thread::yield_now();
@@ -512,6 +412,6 @@ pub(crate) fn step_to_end(
 }
 
 /// Returns an error when the client has disconnected, so that the read stops.
-fn check_wanted(wanted: &AtomicBool) -> Result<(), EtcdError> {
+pub(crate) fn check_wanted(wanted: &AtomicBool) -> Result<(), EtcdError> {
     if wanted.load(Ordering::Relaxed) { Ok(()) } else { Err(EtcdError::Canceled) }
 }

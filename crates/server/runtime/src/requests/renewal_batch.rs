@@ -36,9 +36,13 @@ pub(crate) fn decode_response(body: &[u8]) -> Option<Vec<Renewal>> {
     Some(integers(body)?.map(result).collect())
 }
 
+/// Returns `None` if the body ends within an integer, or has too many.
 fn integers(body: &[u8]) -> Option<impl Iterator<Item = i64>> {
-    let (integers, []) = body.as_chunks() else { return None };
-    (integers.len() <= RENEWALS_MAX).then(|| integers.iter().copied().map(i64::from_be_bytes))
+    let (integers, rest) = body.as_chunks();
+    if !rest.is_empty() || integers.len() > RENEWALS_MAX {
+        return None;
+    }
+    Some(integers.iter().copied().map(i64::from_be_bytes))
 }
 
 #[cfg(test)]

@@ -38,19 +38,19 @@ pub(crate) struct Budget<'a> {
 }
 
 /// Why a read has no response.
-pub(crate) enum Unanswered {
+pub(crate) enum BudgetError {
     /// The response cannot fit into the member's memory.
     TooLarge,
     Failed(EtcdError),
 }
 
-impl From<EtcdError> for Unanswered {
+impl From<EtcdError> for BudgetError {
     fn from(error: EtcdError) -> Self {
         Self::Failed(error)
     }
 }
 
-impl Unanswered {
+impl BudgetError {
     /// Returns the error for a request that has changed nothing.
     pub(crate) fn into_read_error(self) -> EtcdError {
         match self {
@@ -69,14 +69,19 @@ impl Handle {
         threads: Resource,
         mut grant: Option<Grant>,
         read: impl Fn(&Inner, &AtomicBool, &Budget<'_>) -> Result<R, EtcdError> + Send + Sync + 'static,
-    ) -> Result<(R, Option<Grant>), Unanswered> {
-        let (client, read) = (self.client(), Arc::new(read));
+    ) -> Result<(R, Option<Grant>), BudgetError> {
+        let client = self.client();
+        let read = Arc::new(read);
         loop {
-            let (inner, read, reader) =
-                (Arc::clone(self.inner()), Arc::clone(&read), client.clone());
+            let inner = Arc::clone(self.inner());
+            let read = Arc::clone(&read);
+            let reader = client.clone();
             let attempt = read_threads::run(&client, threads, move |wanted| {
                 let budget = Budget::new(&inner, reader, grant);
                 let response = read(&inner, wanted, &budget);
+
+                // The budget is checked before the response, because a read that runs out of memory
+                // fails with an error that is not meant for the client.
                 if budget.loaded.get() > limits::REPLY_READ_BYTES_MAX {
                     return Err(EtcdError::ResponseTooLarge);
                 }
@@ -93,7 +98,7 @@ impl Handle {
             // The loop ends, because each attempt asks for more than the last one held.
             grant = match client.acquire_or_explain(Resource::ResponseMemory, demand).await {
                 Ok(grant) => Some(grant),
-                Err(Rejection::TooLarge) => return Err(Unanswered::TooLarge),
+                Err(Rejection::TooLarge) => return Err(BudgetError::TooLarge),
                 Err(Rejection::Busy) => return Err(EtcdError::RequestTooManyRequests.into()),
             };
         }
@@ -123,6 +128,8 @@ impl<'a> Budget<'a> {
     pub(crate) fn expect_scan(&self, pairs: usize) -> Result<(), EtcdError> {
         let bytes = self.inner.router.shares.cap_estimate(pairs * SCAN_PAIR_BYTES);
         self.scan_estimate.set(bytes);
+
+        // Only a measured size may restart an attempt that has already waited for its memory.
         if !self.has_waited {
             self.cover(bytes);
         }
@@ -147,12 +154,15 @@ impl<'a> Budget<'a> {
         self.total.set(bytes);
         if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) {
             let more = Demand::to_send(bytes - self.held());
+            // The response is in memory already. A client that has waited for it may overdraw the
+            // pool instead of reading it again.
             if self.has_waited {
                 self.extend(|| Some(self.client.overdraw(Resource::ResponseMemory, more)));
             } else {
                 self.extend(|| self.client.try_acquire(Resource::ResponseMemory, more));
             }
         } else if let Some(grant) = &mut *self.grant.borrow_mut() {
+            // Return what the response does not need. Only its send buffer is yet to be allocated.
             grant.release(grant.amount().saturating_sub(bytes));
             grant.allocated_except(Demand::to_send(bytes).new_bytes());
         }
@@ -171,9 +181,15 @@ impl<'a> Budget<'a> {
         }
     }
 
+    /// Adds the result of `take` to the grant, or records that the memory has run out.
     fn extend(&self, take: impl FnOnce() -> Option<Grant>) {
+        // The read has used up its grant. Unless the pool learns that, it counts those bytes twice:
+        // as promised, and in the size of the process.
         let mut grant = self.grant.borrow_mut();
-        grant.iter().for_each(Grant::allocated);
+        if let Some(grant) = &*grant {
+            grant.allocated();
+        }
+
         match (take(), &mut *grant) {
             (Some(more), Some(grant)) => grant.merge(more),
             (Some(more), None) => *grant = Some(more),
@@ -185,9 +201,10 @@ impl<'a> Budget<'a> {
         self.grant.borrow().as_ref().map_or(0, Grant::amount)
     }
 
-    /// What the next attempt needs.
+    /// Returns the memory that the next attempt needs.
     fn demand(&self) -> Demand {
-        let (scanned, loaded) = (self.scanned.get(), self.loaded.get());
+        let scanned = self.scanned.get();
+        let loaded = self.loaded.get();
         let shared = Demand::to_send(self.total.get().saturating_sub(loaded));
 
         // A scan that has outgrown its estimate may be far from its end.
@@ -204,6 +221,8 @@ impl ReplyMemory for Budget<'_> {
     fn reserve(&self, bytes: usize) -> Room {
         let loaded = self.loaded.get() + bytes;
         self.loaded.set(loaded);
+
+        // No wait would make room for this much.
         if loaded > self.inner.shared.memory_limit_bytes().min(limits::REPLY_READ_BYTES_MAX) {
             self.has_run_out.set(true);
             return Room::Never;

@@ -1,7 +1,7 @@
 //! Reads values that are not in memory.
 //!
-//! A few values that the system has cached take less time than a switch to another thread. So a
-//! small read first tries on the thread of its request, and gives up where it would have to wait.
+//! Reading a few values from the page cache takes less time than a switch to another thread. So a
+//! small read first runs on the thread of its request, and gives up if it would wait for the disk.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -51,6 +51,8 @@ impl PinnedRows {
         read: impl Fn(&dyn History) -> Result<R, HistoryError> + Send + 'static,
     ) -> Result<R, EtcdError> {
         let inner = Arc::clone(self.handle.inner());
+
+        // Any failure here is ignored: the read on a thread finds the real errors again.
         if is_small {
             let published = inner.shared.state.read_async().await;
             let newer =
@@ -76,15 +78,19 @@ impl ReplyMemory for SmallReply {
     }
 }
 
-/// Runs `read` under the lock that `published` stands for. Returns `None` if it fails for any reason;
-/// the caller must then repeat it on a thread, which also finds the real errors.
+/// Runs `read` while the caller holds the lock on `published`. Returns `None` if `read` fails for any
+/// reason. The caller must then repeat the read on a thread, which also finds the real errors.
 pub(crate) fn read_without_blocking<R>(
     inner: &Inner,
     published: &Published,
     read: impl FnOnce(&dyn History, &dyn ReplyMemory) -> Result<Result<R, EtcdError>, HistoryError>,
 ) -> Option<R> {
     let rows = OverlayHistory { overlay: &published.overlay, view: &inner.shared.state.view() };
-    read(&RowReader::nonblocking(Arc::clone(rows.view), &rows), &SmallReply::default()).ok()?.ok()
+    let reader = RowReader::nonblocking(Arc::clone(rows.view), &rows);
+    match read(&reader, &SmallReply::default()) {
+        Ok(Ok(reply)) => Some(reply),
+        Ok(Err(_)) | Err(_) => None,
+    }
 }
 
 /// Returns a reader for a thread that may block.

@@ -24,7 +24,7 @@ struct Noted {
     user: Option<Arc<str>>,
 }
 
-/// What tells the keys of a request, in case it is slow.
+/// The data from which a request's keys are reported, if the request turns out to be slow.
 #[derive(Clone)]
 pub enum Sample {
     /// The encoded request.
@@ -44,7 +44,7 @@ impl Default for Sample {
 pub struct Stages(pub [(&'static str, Duration); 5]);
 
 impl Trail {
-    /// Runs a request, whose proposals and linearizable reads then leave their times here.
+    /// Runs a request, whose proposals and linearizable reads then record their times here.
     pub fn follow<F: Future>(&self, request: F) -> impl Future<Output = F::Output> + use<F> {
         CURRENT.scope(self.clone(), request)
     }
@@ -56,7 +56,7 @@ impl Trail {
         }
     }
 
-    /// Notes the size of the running request in bytes, and what tells its keys.
+    /// Notes the size of the running request in bytes, and a sample with its keys.
     pub fn note_request(bytes: usize, sample: Sample) {
         let _ = CURRENT.try_with(|trail| {
             let mut noted = trail.lock();
@@ -94,14 +94,18 @@ impl Trail {
         self.lock().is_read_only
     }
 
-    /// Divides the time of the request among its stages. Without raft, all of it is `response`.
+    /// Divides the time of the request among its stages. Without raft, all of it is `answer`.
     #[must_use]
     pub fn stages(&self, began: Instant, ended: Instant) -> Stages {
         let passage = self.lock().passage.unwrap_or(StageTimes::not_taken(began));
+
+        // Each time is clamped between the previous one and the end, so that the stages add up to
+        // the total.
         let taken = passage.taken.max(began).min(ended);
         let committed = passage.committed.max(taken).min(ended);
         let applied = passage.applied.max(committed).min(ended);
         let log_write = passage.log_write.min(committed - taken);
+
         Stages([
             ("queue", taken - began),
             ("log write", log_write),
@@ -115,6 +119,7 @@ impl Trail {
         CURRENT.try_with(Self::clone).ok()
     }
 
+    /// Records the times of one wait for raft, unless an earlier wait was longer.
     pub(crate) fn note(&self, passage: StageTimes) {
         let kept = &mut self.lock().passage;
         if kept.is_none_or(|kept| kept.applied - kept.taken <= passage.applied - passage.taken) {

@@ -11,7 +11,7 @@ use types::{EtcdError, limits};
 use crate::handle::Handle;
 use crate::requests::proposals::ProposeReply;
 use crate::requests::reads::{SHORT_READ_PAIRS, memory_of_operation, step_to_end};
-use crate::requests::response_budget::Unanswered;
+use crate::requests::response_budget::BudgetError;
 use crate::requests::rows::{blocking_rows, read_without_blocking, settle};
 
 impl Handle {
@@ -29,10 +29,13 @@ impl Handle {
         let ProposeReply { response: Response::Unread(unread), revision, term, open } = done else {
             return Ok((done, grant));
         };
+
         let (reply, grant) = match self.complete_at_once(&unread).await {
             Ok(reply) => (reply, grant),
             Err(threads) => self.complete_on_thread(threads, *unread, grant).await?,
         };
+
+        // Until here, `open` has protected the rows of the response from compaction.
         drop(open);
         Ok((ProposeReply { response: reply.into(), revision, term, open: None }, grant))
     }
@@ -59,19 +62,23 @@ impl Handle {
         grant: Option<Grant>,
     ) -> Result<(OpReply, Option<Grant>), EtcdError> {
         let read = self.read_within_budget(threads, grant, move |inner, wanted, budget| {
+            // An attempt that runs out of memory is repeated, so each works on its own copy.
             let mut unread = unread.clone();
             step_to_end(&inner.shared, wanted, budget, |store, keys| {
                 Ok((unread.step(store, keys)?, unread.scan_bytes()))
             })?;
+
             let reply = settle(inner, unread.into_reply(&blocking_rows(inner), budget))?;
-            budget.finish(memory_of_operation(&reply)).map(|()| reply)
+            budget.finish(memory_of_operation(&reply))?;
+            Ok(reply)
         });
 
+        // The write is applied, so an error such as `too many requests` would mislead the client.
         read.await.map_err(|reason| match reason {
-            Unanswered::TooLarge | Unanswered::Failed(EtcdError::ResponseTooLarge) => {
+            BudgetError::TooLarge | BudgetError::Failed(EtcdError::ResponseTooLarge) => {
                 EtcdError::WriteResponseTooLarge
             }
-            Unanswered::Failed(_) => EtcdError::Timeout,
+            BudgetError::Failed(_) => EtcdError::Timeout,
         })
     }
 }

@@ -52,6 +52,8 @@ impl Inbox {
         let ToRaft::Applied { index, urgent } = message else {
             return self.0.put(|lanes| lanes.control.push_back(message));
         };
+
+        // Raft needs only the last applied index, so consecutive reports are merged.
         let add = |lanes: &mut Lanes| match lanes.control.back_mut() {
             Some(ToRaft::Applied { index: last, .. }) => *last = index,
             _ => lanes.control.push_back(message),
@@ -69,9 +71,11 @@ impl Inbox {
             Input::Message(message) => message.entries.iter().map(|entry| entry.data.len()).sum(),
             _ => 0,
         };
+
         self.0.put(|lanes| {
-            let is_large = bytes > 0 && lanes.peer_bytes >= limits::INBOX_PEER_MAX_BYTES;
-            if lanes.peer.len() >= PEER_MAX || is_large {
+            // The byte limit spares messages without data, so that heartbeats and votes still pass.
+            let is_over_bytes = bytes > 0 && lanes.peer_bytes >= limits::INBOX_PEER_MAX_BYTES;
+            if lanes.peer.len() >= PEER_MAX || is_over_bytes {
                 return Err(Full);
             }
             lanes.peer_bytes += bytes;
@@ -92,7 +96,11 @@ impl Inbox {
     /// [`Full`] when the request was not added. The client then receives `too many requests`.
     pub(crate) fn command(&self, input: Input) -> Result<(), Full> {
         self.client(|lanes| {
-            (lanes.commands.len() < limits::INBOX_CLIENT_MAX).then(|| lanes.commands.push(input))
+            if lanes.commands.len() >= limits::INBOX_CLIENT_MAX {
+                return Err(Full);
+            }
+            lanes.commands.push(input);
+            Ok(())
         })
     }
 
@@ -104,10 +112,12 @@ impl Inbox {
         self.client(|lanes| {
             let has_room = lanes.proposals.len() < limits::INBOX_CLIENT_MAX
                 && lanes.proposal_bytes < bytes_max;
-            has_room.then(|| {
-                lanes.proposal_bytes += proposal.data.len();
-                lanes.proposals.push_back(proposal);
-            })
+            if !has_room {
+                return Err(Full);
+            }
+            lanes.proposal_bytes += proposal.data.len();
+            lanes.proposals.push_back(proposal);
+            Ok(())
         })
     }
 
@@ -116,16 +126,23 @@ impl Inbox {
     /// # Errors
     /// As [`Inbox::command`].
     pub(crate) fn read(&self, sender: Sender<ReadResult>) -> Result<(), Full> {
-        self.client(|lanes| (lanes.reads.len() < READS_MAX).then(|| lanes.reads.push(sender)))
+        self.client(|lanes| {
+            if lanes.reads.len() >= READS_MAX {
+                return Err(Full);
+            }
+            lanes.reads.push(sender);
+            Ok(())
+        })
     }
 
     /// Drops all client requests, which tells the clients that the member has stopped, and makes
     /// [`Inbox::poll_take`] return `None` from now on.
     pub(crate) fn stop(&self) {
-        drop(
-            self.0
-                .put(|lanes| std::mem::replace(lanes, Lanes { stopped: true, ..Lanes::default() })),
-        );
+        let stopped = Lanes { stopped: true, ..Lanes::default() };
+        let queued = self.0.put(|lanes| std::mem::replace(lanes, stopped));
+
+        // Dropping the requests wakes their clients, so it happens after the lock is released.
+        drop(queued);
     }
 
     /// Returns all inputs from this member itself, then those of peers, then as many client requests
@@ -135,6 +152,7 @@ impl Inbox {
             if lanes.stopped {
                 return Some(None);
             }
+
             let batch = lanes.take_batch();
             let is_empty =
                 batch.messages.is_empty() && batch.proposals.is_empty() && batch.reads.is_empty();
@@ -142,10 +160,10 @@ impl Inbox {
         })
     }
 
-    /// Calls `add`, which returns `None` if there is no room. Once the inbox has stopped, `add` is
-    /// dropped without being called.
-    fn client(&self, add: impl FnOnce(&mut Lanes) -> Option<()>) -> Result<(), Full> {
-        self.0.put(|lanes| if lanes.stopped { Ok(()) } else { add(lanes).ok_or(Full) })
+    /// Calls `add` to queue a client's request. Once the inbox has stopped, `add` is dropped without
+    /// being called.
+    fn client(&self, add: impl FnOnce(&mut Lanes) -> Result<(), Full>) -> Result<(), Full> {
+        self.0.put(|lanes| if lanes.stopped { Ok(()) } else { add(lanes) })
     }
 }
 
@@ -154,14 +172,19 @@ impl Lanes {
         let mut messages: Vec<ToRaft> = self.control.drain(..).collect();
         messages.extend(self.peer.drain(..).chain(self.commands.drain(..)).map(ToRaft::Input));
         self.peer_bytes = 0;
-        let (mut count, mut bytes) = (0, 0);
+
+        // A batch ends with the proposal that reaches the limit, so even a large one is taken.
+        let mut count = 0;
+        let mut bytes = 0;
         while bytes < limits::INBOX_BATCH_MAX_BYTES
             && let Some(proposal) = self.proposals.get(count)
         {
-            (count, bytes) = (count + 1, bytes + proposal.data.len());
+            count += 1;
+            bytes += proposal.data.len();
         }
         self.proposal_bytes -= bytes;
         let proposals = self.proposals.drain(..count).collect();
+
         Batch { messages, proposals, reads: std::mem::take(&mut self.reads) }
     }
 }
@@ -181,11 +204,16 @@ impl Batch {
         waiters: &Waiters,
     ) -> impl Iterator<Item = ToRaft> + use<> {
         let Self { messages, proposals, reads } = self;
-        let proposals = (!proposals.is_empty())
-            .then(|| Input::Propose(requests::register(raft, waiters, proposals.into_iter())));
-        let reads = if reads.is_empty() { None } else { waiters.read(reads) };
-        let reads = reads.map(|id| Input::ReadIndex(vec![id]));
-        messages.into_iter().chain(proposals.into_iter().chain(reads).map(ToRaft::Input))
+        let propose = if proposals.is_empty() {
+            None
+        } else {
+            Some(Input::Propose(requests::register(raft, waiters, proposals.into_iter())))
+        };
+
+        let read_id = if reads.is_empty() { None } else { waiters.read(reads) };
+        let read_index = read_id.map(|id| Input::ReadIndex(vec![id]));
+
+        messages.into_iter().chain(propose.into_iter().chain(read_index).map(ToRaft::Input))
     }
 }
 

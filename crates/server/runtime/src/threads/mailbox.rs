@@ -25,6 +25,8 @@ impl<T> Mailbox<T> {
         let mut state = self.0.lock();
         let result = change(&mut state.content);
         let reader = state.reader.take();
+
+        // Release the lock first, because the woken reader needs it.
         drop(state);
         if let Some(reader) = reader {
             reader.wake();
@@ -44,9 +46,16 @@ impl<T> Mailbox<T> {
         take: impl FnOnce(&mut T) -> Option<R>,
     ) -> Poll<R> {
         let mut state = self.0.lock();
-        let taken = take(&mut state.content);
-        state.reader = taken.is_none().then(|| reader.clone());
-        taken.map_or(Poll::Pending, Poll::Ready)
+        match take(&mut state.content) {
+            Some(taken) => {
+                state.reader = None;
+                Poll::Ready(taken)
+            }
+            None => {
+                state.reader = Some(reader.clone());
+                Poll::Pending
+            }
+        }
     }
 }
 

@@ -41,6 +41,7 @@ fn run() {
             shares::trim();
         }
 
+        // Sleep for as long as the process needs, at worst, to reach the threshold.
         #[expect(clippy::cast_precision_loss, reason = "the result is an estimate")]
         let interval = Duration::from_secs_f64(left_bytes as f64 / GROWTH_BYTES_PER_SECOND);
         platform::wait_for_cpu_time(interval.clamp(INTERVAL_MIN, INTERVAL_MAX));

@@ -30,7 +30,8 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
-    /// Makes all steps end, the log after raft, and `Flush` after apply. Later messages are dropped.
+    /// Makes all steps end. Later messages are dropped. The queues of `Log` and `Flush` stay open
+    /// until `Raft` and `Apply` have ended and close them, so that their last writes are stored.
     pub(crate) fn close(&self) {
         self.raft.stop();
         self.fetch.close();
@@ -86,7 +87,7 @@ impl<M> Queue<M> {
     }
 
     /// Swaps the messages with the empty `taken`, and returns whether the queue is open. Pending
-    /// while it is open and empty, unless the step `is_due`.
+    /// while the queue is open and empty, unless the step `is_due`.
     pub(crate) fn poll_take(
         &self,
         step: &Waker,
@@ -95,7 +96,8 @@ impl<M> Queue<M> {
     ) -> Poll<bool> {
         self.0.poll(step, |waiting| {
             std::mem::swap(&mut waiting.messages, taken);
-            (is_due || !waiting.is_open || !taken.is_empty()).then_some(waiting.is_open)
+            let must_run = is_due || !waiting.is_open || !taken.is_empty();
+            must_run.then_some(waiting.is_open)
         })
     }
 

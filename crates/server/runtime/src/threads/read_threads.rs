@@ -16,10 +16,12 @@ pub(crate) async fn run<R: Send + 'static>(
 ) -> Result<R, EtcdError> {
     let thread = client.acquire(threads, 1).await?;
     let wanted = Wanted(Arc::new(AtomicBool::new(true)));
-    let seen = Arc::clone(&wanted.0);
+    let flag = Arc::clone(&wanted.0);
+
+    // The grant moves into the task, because the work continues if this future is dropped.
     let done = tokio::task::spawn_blocking(move || {
         let _thread = thread;
-        work(&seen)
+        work(&flag)
     });
     done.await.map_err(|_| EtcdError::Stopped)?
 }

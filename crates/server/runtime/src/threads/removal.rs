@@ -75,6 +75,8 @@ impl Removal {
         if is_last {
             return self.stop.begin(StopReason::Removed);
         }
+
+        // Only the first report of a step starts the timeout.
         if is_new {
             tracing::warn!(?step, "the member has been permanently removed from the cluster");
             let stop = self.stop.clone();

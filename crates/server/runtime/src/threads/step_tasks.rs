@@ -37,7 +37,7 @@ pub(crate) fn spawn<S: Step<Message: Send> + Send + 'static>(
 pub(crate) fn spawn_apply(apply: Apply, router: &Arc<Router>) -> Task<()> {
     spawn_with(router, move |router, pace| async move {
         let _close = CloseFlush(&router.queues);
-        run(apply, |it| &it.apply, &router, pace).await
+        run(apply, |queues| &queues.apply, &router, pace).await
     })
 }
 
@@ -50,13 +50,15 @@ impl Drop for CloseFlush<'_> {
     }
 }
 
+/// Runs a step until its queue is closed.
 async fn run<S: Step>(
     mut step: S,
     queue: fn(&Queues) -> &Queue<S::Message>,
     router: &Router,
     mut pace: Pace,
 ) -> Result<(), FatalError> {
-    let (queue, mut messages) = (queue(&router.queues), VecDeque::new());
+    let queue = queue(&router.queues);
+    let mut messages = VecDeque::new();
     while pace.wait(|waker, is_due| queue.poll_take(waker, is_due, &mut messages)).await {
         messages.drain(..).for_each(|message| step.receive(message));
         pace.next = step.run(router)?;
@@ -73,6 +75,8 @@ pub(crate) fn spawn_raft(mut raft: Raft, router: &Arc<Router>) -> Task<()> {
             messages.for_each(|message| raft.receive(message));
             pace.next = raft.run(router.as_ref()).inspect_err(|_| router.queues.log.close())?;
         }
+
+        // The log ends only after raft, so that it stores everything that raft has sent to it.
         let finished = raft.finish(router.as_ref());
         router.queues.log.close();
         finished
@@ -83,22 +87,21 @@ pub(crate) fn spawn_raft(mut raft: Raft, router: &Arc<Router>) -> Task<()> {
 /// that was queued.
 pub(crate) fn spawn_log(mut log: Log, router: &Arc<Router>) -> Task<()> {
     spawn_with(router, move |router, mut pace| async move {
-        let (queue, mut jobs) = (&router.queues.log, VecDeque::new());
-        let (outbox, mut usual, mut is_open) = (Outbox::default(), Duration::ZERO, true);
+        let queue = &router.queues.log;
+        let mut jobs = VecDeque::new();
+        let outbox = Outbox::default();
+        let mut average_write = Duration::ZERO;
+        let mut is_open = true;
         while is_open || pace.next == Next::Again {
             is_open = pace.wait(|waker, is_due| queue.poll_take(waker, is_due, &mut jobs)).await;
             jobs.drain(..).for_each(|job| log.receive(job));
-            let write = || {
-                let began = Instant::now();
-                loop {
-                    let next = log.run(&outbox);
-                    if !matches!(next, Ok(Next::Again)) || !outbox.lock().is_empty() {
-                        return (next, began.elapsed());
-                    }
-                }
-            };
-            let (next, took) = executor::block(usual < BRIEF_WRITE, write).await;
-            usual = (7 * usual + took.min(4 * BRIEF_WRITE)) / 8;
+
+            // If the disk is fast, the executor saves the cost of waking a thread for the other
+            // tasks. Each sample is capped, so that one slow write does not end that.
+            let is_brief = average_write < BRIEF_WRITE;
+            let (next, took) = executor::block(is_brief, || write_log(&mut log, &outbox)).await;
+            average_write = (7 * average_write + took.min(4 * BRIEF_WRITE)) / 8;
+
             outbox.lock().drain(..).for_each(|message| router.send(message));
             pace.next = next?;
         }
@@ -106,15 +109,30 @@ pub(crate) fn spawn_log(mut log: Log, router: &Arc<Router>) -> Task<()> {
     })
 }
 
+/// Runs the log until it has a message to send or nothing more to do. Also returns the time taken.
+fn write_log(log: &mut Log, outbox: &Outbox) -> (Result<Next, FatalError>, Duration) {
+    let began = Instant::now();
+    loop {
+        let next = log.run(outbox);
+        if !matches!(next, Ok(Next::Again)) || !outbox.lock().is_empty() {
+            return (next, began.elapsed());
+        }
+    }
+}
+
+/// Starts `run` as an urgent task. An error stops the member, and a panic aborts the process.
 fn spawn_with<F: Future<Output = Result<(), FatalError>> + Send + 'static>(
     router: &Arc<Router>,
     run: impl FnOnce(Arc<Router>, Pace) -> F,
 ) -> Task<()> {
     let pace = Pace { next: Next::Again, timer: router.executor.timer(), turn_began: None };
-    let (running, stop) = (run(Arc::clone(router), pace), router.stop.clone());
+    let running = run(Arc::clone(router), pace);
+    let stop = router.stop.clone();
     router.executor.spawn(Priority::Urgent, async move {
         let _end = AbortOnPanic;
-        running.await.unwrap_or_else(|error| stop.fail(error));
+        if let Err(error) = running.await {
+            stop.fail(error);
+        }
     })
 }
 
@@ -122,7 +140,7 @@ fn spawn_with<F: Future<Output = Result<(), FatalError>> + Send + 'static>(
 struct Pace {
     next: Next,
     timer: Timer,
-    /// When the step first ran again without a pause.
+    /// Since when the step has been running without sleeping or yielding.
     turn_began: Option<Instant>,
 }
 
@@ -131,15 +149,19 @@ impl Pace {
     /// without messages.
     async fn wait<R>(&mut self, mut take: impl FnMut(&Waker, bool) -> Poll<R>) -> R {
         let is_at_once = matches!(self.next, Next::Again | Next::Yield);
-        if self.next == Next::Yield || self.turn_began.is_some_and(|it| it.elapsed() >= TURN_MAX) {
+
+        // A step that always has work never sleeps, and would keep the thread from other tasks.
+        if self.next == Next::Yield || self.is_turn_over() {
             self.turn_began = None;
             executor::yield_now().await;
         }
+
         match self.next {
             Next::At(time) => self.timer.set(time),
             Next::Idle => self.timer.clear(),
             Next::Again | Next::Yield => {}
         }
+
         let mut has_slept = false;
         let taken = poll_fn(|context| {
             let is_due = is_at_once || self.timer.poll_fired(context).is_ready();
@@ -148,8 +170,18 @@ impl Pace {
             taken
         });
         let taken = taken.await;
-        self.turn_began = (!has_slept).then(|| self.turn_began.unwrap_or_else(Instant::now));
+
+        // A sleep lets the other tasks run, so it ends the turn.
+        if has_slept {
+            self.turn_began = None;
+        } else if self.turn_began.is_none() {
+            self.turn_began = Some(Instant::now());
+        }
         taken
+    }
+
+    fn is_turn_over(&self) -> bool {
+        self.turn_began.is_some_and(|began| began.elapsed() >= TURN_MAX)
     }
 }
 

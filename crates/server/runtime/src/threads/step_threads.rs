@@ -17,43 +17,53 @@ use crate::threads::router::Router;
 /// A thread that has had no work for this long returns its freed memory.
 const TRIM_DELAY: Duration = Duration::from_secs(1);
 
-/// Starts the thread of a step. It ends when the member stops.
-pub(crate) fn spawn<S: Step + Send + 'static>(
-    name: &str,
-    step: S,
-    queue: fn(&Queues) -> &Queue<S::Message>,
-    router: &Arc<Router>,
-) -> io::Result<JoinHandle<()>> {
-    let router = Arc::clone(router);
-    threads::spawn(name, move || {
-        run(step, queue(&router.queues), &router).unwrap_or_else(|error| router.stop.fail(error));
-    })
+/// Starts the threads of one member's steps.
+pub(crate) struct Spawner<'a> {
+    pub(crate) router: &'a Arc<Router>,
 }
 
-/// Like [`spawn`], for a step of the archive. If it panics, only the archive stops.
-pub(crate) fn spawn_archiver<S: Step + Send + 'static>(
-    name: &str,
-    step: S,
-    queue: fn(&Queues) -> &Queue<S::Message>,
-    router: &Arc<Router>,
-) -> io::Result<JoinHandle<()>> {
-    let router = Arc::clone(router);
-    Builder::new().name(name.to_owned()).spawn(move || {
-        let work = AssertUnwindSafe(|| run(step, queue(&router.queues), &router));
-        match catch_unwind(work) {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => tracing::error!(?error, "a step of the archive has failed"),
-            // The panic hook has logged the cause.
-            Err(_) => {}
-        }
+impl Spawner<'_> {
+    /// Starts the thread of a step. It ends when the member stops.
+    pub(crate) fn spawn<S: Step + Send + 'static>(
+        &self,
+        name: &str,
+        step: S,
+        queue: fn(&Queues) -> &Queue<S::Message>,
+    ) -> io::Result<JoinHandle<()>> {
+        let router = Arc::clone(self.router);
+        threads::spawn(name, move || {
+            if let Err(error) = run(step, queue(&router.queues), &router) {
+                router.stop.fail(error);
+            }
+        })
+    }
 
-        // Each of the two steps is useless without the other.
-        router.queues.archive.close();
-        router.queues.bases.close();
-        router.shared.archiving.note_crash();
-    })
+    /// Like [`Self::spawn`], for a step of the archive. If it fails or panics, only the archive stops.
+    pub(crate) fn spawn_archiver<S: Step + Send + 'static>(
+        &self,
+        name: &str,
+        step: S,
+        queue: fn(&Queues) -> &Queue<S::Message>,
+    ) -> io::Result<JoinHandle<()>> {
+        let router = Arc::clone(self.router);
+        Builder::new().name(name.to_owned()).spawn(move || {
+            let work = AssertUnwindSafe(|| run(step, queue(&router.queues), &router));
+            match catch_unwind(work) {
+                Ok(Ok(())) => return,
+                Ok(Err(error)) => tracing::error!(?error, "a step of the archive has failed"),
+                // The panic hook has logged the cause.
+                Err(_) => {}
+            }
+
+            // Each of the two steps is useless without the other.
+            router.queues.archive.close();
+            router.queues.bases.close();
+            router.shared.archiving.note_crash();
+        })
+    }
 }
 
+/// Wakes a parked thread.
 struct Unpark(Thread);
 
 impl Wake for Unpark {
@@ -62,9 +72,11 @@ impl Wake for Unpark {
     }
 }
 
+/// Runs a step on the current thread until its queue is closed.
 fn run<S: Step>(mut step: S, queue: &Queue<S::Message>, router: &Router) -> Result<(), FatalError> {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
-    let (mut next, mut messages) = (Next::Again, VecDeque::new());
+    let mut messages = VecDeque::new();
+    let mut next = Next::Again;
     let mut trim_at = None;
     loop {
         let is_due = match next {
@@ -72,17 +84,19 @@ fn run<S: Step>(mut step: S, queue: &Queue<S::Message>, router: &Router) -> Resu
             Next::At(time) => time <= Instant::now(),
             Next::Idle => false,
         };
-        match queue.poll_take(&waker, is_due, &mut messages) {
-            Poll::Pending => sleep(next, &mut trim_at),
-            Poll::Ready(false) => return step.finish(router),
-            Poll::Ready(true) => {
-                messages.drain(..).for_each(|message| step.receive(message));
-                next = step.run(router)?;
-                trim_at = Some(Instant::now() + TRIM_DELAY);
-                if next == Next::Yield {
-                    std::thread::yield_now();
-                }
-            }
+        let Poll::Ready(is_open) = queue.poll_take(&waker, is_due, &mut messages) else {
+            sleep(next, &mut trim_at);
+            continue;
+        };
+        if !is_open {
+            return step.finish(router);
+        }
+
+        messages.drain(..).for_each(|message| step.receive(message));
+        next = step.run(router)?;
+        trim_at = Some(Instant::now() + TRIM_DELAY);
+        if next == Next::Yield {
+            std::thread::yield_now();
         }
     }
 }

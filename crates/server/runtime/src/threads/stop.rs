@@ -36,16 +36,18 @@ impl Stop {
     /// Stops the member. If it is already stopping, the earlier reason is kept.
     pub(crate) fn begin(&self, reason: StopReason) {
         self.reason.send_if_modified(|current| {
-            let first = current.is_none();
-            if first {
-                match &reason {
-                    StopReason::FatalError(text) => tracing::error!(error = %text, "member failed"),
-                    other => tracing::info!(reason = ?other, "member stops"),
-                }
-                *current = Some(reason);
+            if current.is_some() {
+                return false;
             }
-            first
+
+            match &reason {
+                StopReason::FatalError(text) => tracing::error!(error = %text, "member failed"),
+                other => tracing::info!(reason = ?other, "member stops"),
+            }
+            *current = Some(reason);
+            true
         });
+
         self.shared.close_streams();
         self.shared.waiters.stop();
         self.queues.close();
