@@ -5,14 +5,19 @@
 //!
 //! Source:     decision 0042.
 
+pub(crate) mod by_data;
+pub(crate) mod global_flags;
+mod other_api;
+
 use std::cmp::Ordering;
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal as _;
 
 use cli::{Call, Request, Stop, print};
 
-use crate::by_data::{self, Topic};
-use crate::{global_flags, other_api, v2, v3};
+use crate::shared::session;
+use crate::{classic, commands};
+use by_data::Topic;
 
 /// The commands that touch no key or user of either API, apart from keys of their own such as a
 /// lock. They run whatever the variable says. `template` follows the variable by itself.
@@ -45,7 +50,7 @@ impl Api {
     }
 
     pub(crate) fn program(self) -> &'static cli::Program {
-        if self == Self::V2 { &v2::PROGRAM } else { &v3::PROGRAM }
+        if self == Self::V2 { &classic::PROGRAM } else { &commands::PROGRAM }
     }
 }
 
@@ -63,12 +68,12 @@ pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
     let variable = of_variable(&std::env::var_os("ETCDCTL_API").unwrap_or_default());
     let (api, request) = variable
         .and_then(|variable| read(variable, args))
-        .map_err(|stop| if is_diff(args) { v3::files::as_diff_error(stop) } else { stop })?;
+        .map_err(|stop| if is_diff(args) { commands::files::as_diff_error(stop) } else { stop })?;
     match request {
         Request::Print(text) => print(&text),
         Request::Run(run, call) => run(&call).map_err(|stop| {
             // `lock` exits without a message, with the exit code of the command that it ran.
-            let is_misuse = stop.code() == v3::session::BAD_ARGUMENTS && !stop.text().is_empty();
+            let is_misuse = stop.code() == session::BAD_ARGUMENTS && !stop.text().is_empty();
             let stop = call.with_choices(stop);
             let usage = (is_misuse && !stop.has_hint()).then(|| call.usage("etcdctl"));
             let stop = stop.with_hints(usage);
@@ -81,7 +86,7 @@ pub(crate) fn run(args: &[OsString]) -> Result<(), Stop> {
 fn is_diff(args: &[OsString]) -> bool {
     let is_command = |arg: &&OsString| {
         let name = std::slice::from_ref(*arg);
-        v3::PROGRAM.known_names(name) + v2::PROGRAM.known_names(name) > 0
+        commands::PROGRAM.known_names(name) + classic::PROGRAM.known_names(name) > 0
     };
     let mut names = global_flags::skip(args).iter().filter(is_command);
     names.find(|name| *name != "auth").is_some_and(|name| name == "diff")
@@ -102,7 +107,7 @@ fn of_variable(value: &OsStr) -> Result<Option<Api>, Stop> {
 
 /// Chooses the API, and parses the command line for it.
 fn read(variable: Option<Api>, args: &[OsString]) -> Result<(Api, Request), Stop> {
-    let (new, old) = (v3::PROGRAM.read(args), v2::PROGRAM.read(args));
+    let (new, old) = (commands::PROGRAM.read(args), classic::PROGRAM.read(args));
     let choice = choose(variable, args, &new, &old);
     let api = if choice == Choice::Is(Api::V2) { Api::V2 } else { Api::V3 };
 
@@ -128,7 +133,7 @@ fn read(variable: Option<Api>, args: &[OsString]) -> Result<(Api, Request), Stop
     if let Choice::Ask(topic) = choice
         && let Some(args) = by_data::ask(call, topic, leans_to_v3).map_err(for_scripts)?
     {
-        return Ok((Api::V2, v2::PROGRAM.read(&args)?));
+        return Ok((Api::V2, classic::PROGRAM.read(&args)?));
     }
     Ok((api, request))
 }
@@ -164,7 +169,7 @@ fn refusal(call: &Call, api: Api) -> Stop {
          users are separate; set ETCDCTL_API={own}, or unset it",
         call.name()
     );
-    Stop::error(v3::session::FAILED, text)
+    Stop::error(session::FAILED, text)
 }
 
 /// Scripts read the error from the last line, because Go's v3 commands print log lines before it.
@@ -183,7 +188,7 @@ fn sole_api(args: &[OsString]) -> Option<Api> {
     let starts = 0..if is_flag { rest.len() } else { 1 };
     let (new, old) = starts
         .map(|start| &rest[start..])
-        .map(|names| (v3::PROGRAM.known_names(names), v2::PROGRAM.known_names(names)))
+        .map(|names| (commands::PROGRAM.known_names(names), classic::PROGRAM.known_names(names)))
         .find(|counts| *counts != (0, 0))?;
 
     match new.cmp(&old) {
@@ -195,7 +200,7 @@ fn sole_api(args: &[OsString]) -> Option<Api> {
 
 /// Whether the command line is v3's `get` with a flag that etch has added.
 fn is_added_get(args: &[OsString]) -> bool {
-    let request = v3::PROGRAM.read(&global_flags::translate(args, Api::V3));
+    let request = commands::PROGRAM.read(&global_flags::translate(args, Api::V3));
     let Ok(Request::Run(_, call)) = request else { return false };
     call.name() == "get" && ADDED_TO_GET.iter().any(|flag| call.flags.is_given(flag))
 }
@@ -270,7 +275,7 @@ mod tests {
     /// Returns the decision for a command line if `ETCDCTL_API` is not set.
     fn chosen(line: &str) -> Choice {
         let args: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-        choose(None, &args, &v3::PROGRAM.read(&args), &v2::PROGRAM.read(&args))
+        choose(None, &args, &commands::PROGRAM.read(&args), &classic::PROGRAM.read(&args))
     }
 
     #[test]
@@ -343,9 +348,9 @@ mod tests {
             let names = program.commands.iter().map(|command| command.name);
             names.filter(is_refused).collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(refused(&v3::PROGRAM, Api::V2), "put del txn wait revert make-mirror");
+        assert_eq!(refused(&commands::PROGRAM, Api::V2), "put del txn wait revert make-mirror");
         assert_eq!(
-            refused(&v2::PROGRAM, Api::V3),
+            refused(&classic::PROGRAM, Api::V3),
             "mk mkdir rm rmdir ls set setdir update updatedir exec-watch import"
         );
     }
@@ -367,7 +372,7 @@ mod tests {
             ("role revoke guest --path /k --write", Api::V2),
         ] {
             let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-            let (new, old) = (v3::PROGRAM.read(&args), v2::PROGRAM.read(&args));
+            let (new, old) = (commands::PROGRAM.read(&args), classic::PROGRAM.read(&args));
             for variable in [None, Some(Api::V2), Some(Api::V3)] {
                 let choice = choose(variable, &args, &new, &old);
                 assert_eq!(choice, Choice::Is(expected), "{line} with {variable:?}");
@@ -377,7 +382,9 @@ mod tests {
 
     #[test]
     fn the_help_of_each_api_names_the_commands_of_the_other() {
-        for (program, other) in [(&v2::PROGRAM, &v3::PROGRAM), (&v3::PROGRAM, &v2::PROGRAM)] {
+        for (program, other) in
+            [(&classic::PROGRAM, &commands::PROGRAM), (&commands::PROGRAM, &classic::PROGRAM)]
+        {
             let words: Vec<&str> = program.notes.split([' ', ',', '.', '\n']).collect();
             for name in other.commands.iter().map(|command| command.name) {
                 assert!(

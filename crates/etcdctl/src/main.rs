@@ -6,29 +6,25 @@
 //! Invariants: standard output and exit codes are those of Go's etcdctl: of version 3.4 for v2, and of 3.5 for v3.
 //! Source:     Go's etcdctl; etcdctl 3.4; decision 0042.
 //!
-//! Reading order: `choose` and `by_data` (decide which API is used), then `v3` and `v2`.
+//! Reading order: `choose` (decides which API is used), `commands` (one module for each), `shared`
+//! (what several commands use), and `classic` (the v2 tool).
 
-mod by_data;
 mod choose;
-mod completion;
-mod global_flags;
-mod isolated;
-mod lone_member;
-mod man;
-mod open_access;
-mod other_api;
-mod runtime;
-mod v2;
-mod v3;
+mod classic;
+mod commands;
+mod shared;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+
+use shared::isolated;
 
 fn main() {
     let mut args = std::env::args_os();
     let program = PathBuf::from(args.next().unwrap_or_default());
     let args: Vec<OsString> = args.collect();
-    let run = if program.ends_with("confd") { v3::template::run_as_confd } else { choose::run };
+    let run =
+        if program.ends_with("confd") { commands::template::run_as_confd } else { choose::run };
 
     let outcome = match args.split_first() {
         Some((first, rest)) if first == isolated::FLAG => {
