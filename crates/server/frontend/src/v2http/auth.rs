@@ -124,6 +124,11 @@ where
         if let Err(error) = discarded {
             return error.into_reply();
         }
+
+        // The client may have lost its permission while the body arrived.
+        if let Err(refusal) = check_root(member, auth, parts).await {
+            return refusal;
+        }
     }
 
     // After the check of the method, only `/enable` reaches the other arms of PUT and DELETE.

@@ -43,7 +43,9 @@ where
         (&Method::PUT, id) => {
             update(member, auth, parts, id, body).await.unwrap_or_else(|refusal| refusal)
         }
-        (&Method::DELETE, id) => remove(member, id, body).await.unwrap_or_else(|refusal| refusal),
+        (&Method::DELETE, id) => {
+            remove(member, auth, parts, id, body).await.unwrap_or_else(|refusal| refusal)
+        }
         _ => return reply::method_not_allowed(Some(MEMBERS_METHODS)),
     };
     set_cluster_id(reply.headers_mut(), member.cluster_id());
@@ -135,13 +137,20 @@ fn subjects(id: NodeId, urls: Vec<String>) -> Subjects {
     Subjects { member: Some(id), peer_urls, ..Subjects::default() }
 }
 
-async fn remove<M, B>(member: &M, id: &str, body: B) -> Result<Reply, Reply>
+async fn remove<M, B>(
+    member: &M,
+    auth: &Auth,
+    parts: &Parts,
+    id: &str,
+    body: B,
+) -> Result<Reply, Reply>
 where
     M: Member,
     B: Body<Data = Bytes> + Unpin + Send,
 {
     let id = rows::parse_id(id.as_bytes()).ok_or_else(|| no_such_member(id))?;
     form::discard_body(body).await.map_err(BodyError::into_reply)?;
+    check_root(member, auth, parts).await?;
 
     member.remove_member(id).await.map_err(|error| match error {
         EtcdError::MemberNotFound if member.is_removed(id) => {

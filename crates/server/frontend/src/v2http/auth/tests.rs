@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
 use ::http::{Request, header};
-use http_body_util::Full;
+use http_body::Frame;
+use http_body_util::{Full, StreamBody};
 
 use super::*;
 use crate::ClientNames;
@@ -117,6 +118,26 @@ async fn a_client_certificate_identifies_the_user_only_without_basic_auth() {
     };
     assert_eq!(server.get("/v2/keys/b", both).await, 401);
     assert_eq!(server.get("/v2/keys/b", shows(ROOT)).await, 404);
+}
+
+#[tokio::test]
+async fn a_deletion_is_refused_if_auth_is_enabled_while_its_body_arrives() {
+    let server = Server::guarded().await;
+    let member = format!("/v2/members/{}", server.member.local());
+    for target in [&*member, "/v2/auth/users/alice", "/v2/auth/roles/a", "/v2/auth/enable"] {
+        assert_eq!(server.send("DELETE", "/v2/auth/enable", "", shows(ROOT)).await.0, 200);
+
+        let (parts, ()) = Request::delete(target).body(()).unwrap().into_parts();
+        let body = StreamBody::new(Box::pin(futures_util::stream::once(async {
+            assert_eq!(server.send("PUT", "/v2/auth/enable", "", |_| {}).await.0, 200);
+            Ok::<_, std::io::Error>(Frame::data(Bytes::from_static(b"late")))
+        })));
+        let response =
+            route(&server.member, &server.context, (&parts, &Default::default()), body).await;
+
+        let V2Response::Whole(reply) = response else { panic!("{target} is streamed") };
+        assert_eq!(reply.status(), StatusCode::UNAUTHORIZED, "{target}");
+    }
 }
 
 #[tokio::test]
