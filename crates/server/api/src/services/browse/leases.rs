@@ -104,7 +104,14 @@ pub(crate) async fn locks(call: &mut Call, request: pb::LocksRequest) -> Result<
 
 /// Returns the endings that the key of a contender with this lease may have.
 fn key_suffixes(LeaseId(id): LeaseId) -> Vec<String> {
-    vec![format!("/{id:x}")]
+    let mut suffixes = vec![format!("/{id:x}")];
+
+    // Rust formats a negative ID in two's complement. The Lock and Election services and Go's client
+    // write a minus sign instead.
+    if id < 0 {
+        suffixes.push(format!("/-{:x}", id.unsigned_abs()));
+    }
+    suffixes
 }
 
 /// Groups contenders by the names of their locks. Blocks while it reads values from the database.
@@ -184,5 +191,16 @@ async fn visit(
         }
 
         tokio::task::yield_now().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lock_key_with_a_negative_lease_is_found_in_both_spellings() {
+        assert_eq!(key_suffixes(LeaseId(255)), ["/ff"]);
+        assert_eq!(key_suffixes(LeaseId(-255)), ["/ffffffffffffff01", "/-ff"]);
     }
 }
