@@ -12,7 +12,7 @@ use types::limits;
 const WRITES_BYTES: usize = 4 << 20;
 /// Limit for each queue, which must fit into an HTTP/2 window.
 const QUEUE_MAX_BYTES: usize = 512 << 20;
-/// The capacity of [`Resource::Scans`].
+/// Limit for the console's searches and sums over keys, whether they are queued or running.
 const SCANS_MAX: usize = 8;
 
 /// Creates the pools of a process that may use `memory` bytes.

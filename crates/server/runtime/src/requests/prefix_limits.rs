@@ -101,8 +101,8 @@ impl Handle {
         Ok(Pass::new(claims))
     }
 
-    /// Returns the longest wait and the position of its claim, or `None` if no claim must wait. Skips
-    /// the claim that has just `passed`.
+    /// Returns the longest wait and the position of its claim, or `None` if no claim must wait.
+    /// Skips the claim that has just `passed`.
     fn slowest(
         &self,
         claims: &[Claim],

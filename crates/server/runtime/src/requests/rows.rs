@@ -78,8 +78,8 @@ impl ReplyMemory for SmallReply {
     }
 }
 
-/// Runs `read` while the caller holds the lock on `published`. Returns `None` if `read` fails for any
-/// reason. The caller must then repeat the read on a thread, which also finds the real errors.
+/// Runs `read` while the caller holds the lock on `published`. Returns `None` if `read` fails for
+/// any reason. The caller must then repeat the read on a thread, which also finds the real errors.
 pub(crate) fn read_without_blocking<R>(
     inner: &Inner,
     published: &Published,

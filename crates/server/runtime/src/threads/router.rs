@@ -48,7 +48,7 @@ impl Host for Router {
             Message::V2Search(message) => queues.v2_search.push(message),
             Message::Scrub(message) => queues.scrub.push(message),
             Message::Archive(message) => queues.archive.push(message),
-            // `Bases` sees this on its next timer, which limits how often heavy writing causes a base.
+            // `Bases` is not woken for this, which limits how often heavy writing causes a base.
             Message::Bases(message @ ToBases::Appended { .. }) => queues.bases.leave(message),
             Message::Bases(message) => queues.bases.push(message),
             Message::Damaged => self.damage_found.notify_one(),

@@ -38,7 +38,7 @@ impl Spawner<'_> {
         })
     }
 
-    /// Like [`Self::spawn`], for a step of the archive. If it fails or panics, only the archive stops.
+    /// Like [`Self::spawn`], for a step of the archive. An error or a panic stops only the archive.
     pub(crate) fn spawn_archiver<S: Step + Send + 'static>(
         &self,
         name: &str,
