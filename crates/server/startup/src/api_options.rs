@@ -14,6 +14,8 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
     let tokens = match (&config.tokens, token_keys(&config.tokens)?) {
         (TokenType::Jwt { ttl, private_key, public_key, .. }, Some(keys)) => {
             let issuer = JwtIssuer::new(keys.value(), *ttl);
+
+            // The issuer gets new keys whenever their files change.
             let renewed = Arc::clone(&issuer);
             let paths = private_key.iter().chain(public_key);
             crate::renewal::follow(paths, keys, move |keys| renewed.renew(keys));
@@ -22,6 +24,7 @@ pub(crate) fn load(config: &Config) -> Result<Options, StartError> {
         (TokenType::Simple, _) => TokenIssuer::Simple,
         _ => TokenIssuer::None,
     };
+
     Ok(Options {
         max_txn_ops: usize::try_from(config.flags.max_txn_ops).unwrap_or(usize::MAX),
         watch_progress_notify_interval: config.watch_progress_interval(),
@@ -46,13 +49,13 @@ pub(crate) fn token_keys(
     let TokenType::Jwt { method, private_key, public_key, .. } = tokens.clone() else {
         return Ok(None);
     };
+
     let paths = private_key.iter().chain(&public_key).cloned().collect();
-    Watched::new(paths, move || {
-        Ok(api::jwt::Keys::new(&method, &read(&private_key)?, &read(&public_key)?)?)
-    })
-    .map(Some)
+    let load = move || Ok(api::jwt::Keys::new(&method, &read(&private_key)?, &read(&public_key)?)?);
+    Watched::new(paths, load).map(Some)
 }
 
+/// Reads a key file. Without a path, the key is empty.
 fn read(path: &Option<PathBuf>) -> Result<Vec<u8>, StartError> {
     let Some(path) = path else { return Ok(Vec::new()) };
     std::fs::read(path).map_err(|source| StartError::TokenKeyFile { path: path.clone(), source })

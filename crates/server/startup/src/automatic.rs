@@ -17,10 +17,8 @@ use config::url::texts;
 use diagnosis::Waiting;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use joining::{Ending, Hello, Identity, Listed, Presence, Reply, Round};
-use membership::Member;
 use peers::client::Client;
 use runtime::Options;
-use runtime::boot::Booted;
 use runtime::boot::volume::{Volume, VolumeState};
 use runtime::hello::JoinKey;
 use tokio::sync::watch;
@@ -30,17 +28,18 @@ use types::NodeId;
 
 use crate::error::StartError;
 use crate::interim::{self, Reason};
-use crate::open;
-use crate::ports::{ClientPort, PeerPort};
+use crate::open::{self, Opened};
+use crate::ports::{ClientPort, PeerPort, Ports};
 use crate::run::Exit;
 
-/// Interval between rounds.
-const PAUSE: Duration = Duration::from_millis(300);
+/// Interval between the rounds of hellos of a member that has not started.
+const ROUND_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The part of a server that manages its membership.
 pub(crate) struct Automatic {
     config: Config,
     volume: Volume,
+    /// The members of `--initial-cluster`.
     listed: Listed,
     client: Client,
     key: JoinKey,
@@ -66,61 +65,76 @@ impl Automatic {
         })
     }
 
-    /// Opens the data directory, and waits until the member may start from it.
+    /// Opens the data directory, and waits until the member may start from it. Returns `Break` if
+    /// the process must restart instead.
     pub(crate) async fn open(
         &self,
         options: &Options,
-        peers: &[PeerPort],
-        clients: &[ClientPort],
-    ) -> Result<ControlFlow<Exit, (Booted, Vec<Member>)>, StartError> {
-        let (_probes, mut helpers) = (self.serve_probes(clients)?, 0);
+        Ports { peers, clients }: Ports<'_>,
+    ) -> Result<ControlFlow<Exit, Opened>, StartError> {
+        let _probes = self.serve_probes(clients)?;
         self.prepare(peers).await?;
+
+        let mut helpers = 0;
         let ending = loop {
             let bootstrap_data = self.volume.state().map_err(volume_error)?.bootstrap_data();
             match open::or_repair(&self.config, options, &self.client, bootstrap_data).await {
                 Ok(mut opened) => {
+                    // The ID now belongs to this data. Without the data, the member needs a new ID.
                     self.volume.spend_id().map_err(volume_error)?;
                     match self.check(&mut opened, peers).await? {
                         Some(ending) => break ending,
                         None => return Ok(ControlFlow::Continue(opened)),
                     }
                 }
+                // Corrupt files are opened again whenever more members could help with a repair.
                 Err(error) => {
-                    let damage =
-                        error.damage().filter(|_| self.config.repairs_itself()).ok_or(error)?;
+                    let damage = if self.config.repairs_itself() { error.damage() } else { None };
+                    let Some(damage) = damage else { return Err(error) };
                     if let Some(ending) = self.wait_damaged(damage, &mut helpers, peers).await? {
                         break ending;
                     }
                 }
             }
         };
-        // If it stays out, the others must not wait for timeouts.
+
+        // If this member stays out, its peer ports must respond, or the others would wait for
+        // timeouts.
         let _peers = interim::serve_peers(peers, Presence::default, |_| None)?;
-        self.conclude(ending, false, &[]).await.map(ControlFlow::Break)
+        let was_member = false;
+        self.conclude(ending, was_member, &[]).await.map(ControlFlow::Break)
     }
 
     /// Finds a cluster for an empty member, or carries out a recovery.
     async fn prepare(&self, peers: &[PeerPort]) -> Result<(), StartError> {
+        // An earlier run may have ended after it staged its data, but before it installed the data.
         self.volume.install_staged().map_err(volume_error)?;
+
         let state = self.volume.state().map_err(volume_error)?;
         if self.volume.has_data().map_err(volume_error)? {
             self.warn_of_unused_restore("this member has data");
-        }
-        if !self.volume.has_data().map_err(volume_error)? {
+            if state.is_recovering {
+                self.recover(state).await?;
+            }
+        } else {
             self.find_cluster(peers).await?;
-        } else if state.is_recovering {
-            // After a failure or a crash, the next start checks again whether the majority is lost.
-            self.volume
-                .save(&VolumeState { is_recovering: false, ..state })
-                .map_err(volume_error)?;
-            self.reason.set("recovering the cluster from this member's data");
-            let staging = self.volume.staging();
-            let recovered = self
-                .blocking(move |config| restore::from_survivor(config, &staging, state.is_damaged))
-                .await;
-            recovered.map_err(StartError::Recovery)?;
         }
+
+        // Both a recovery and a restore write their data to the staging directory.
         self.volume.install_staged().map_err(volume_error)
+    }
+
+    /// Stages a cluster of one member from this member's data.
+    async fn recover(&self, state: VolumeState) -> Result<(), StartError> {
+        // The order is cleared first. After a failure or a crash, the next start then checks again
+        // whether the majority is lost.
+        let is_damaged = state.is_damaged;
+        self.volume.save(&VolumeState { is_recovering: false, ..state }).map_err(volume_error)?;
+
+        self.reason.set("recovering the cluster from this member's data");
+        let staging = self.volume.staging();
+        let recovery = move |config: &Config| restore::from_survivor(config, &staging, is_damaged);
+        self.blocking(recovery).await.map_err(StartError::Recovery)
     }
 
     /// Tells clients why the member is not ready, until the result is dropped.
@@ -137,6 +151,7 @@ impl Automatic {
         interim::serve_clients(ports, &self.reason, Some(&waiting))
     }
 
+    /// Responds to peers until the result is dropped. `reply` gets only hellos with the right key.
     fn serve_peers(
         &self,
         ports: &[PeerPort],
@@ -160,6 +175,7 @@ impl Automatic {
             self.reason.set(&reason);
             return std::future::pending().await;
         }
+
         if let Ending::SetAside(reason) = ending {
             tracing::warn!(reason, "giving up this member's data");
         }
@@ -169,10 +185,13 @@ impl Automatic {
             }
             _ => "restarting as a new member",
         };
-        self.volume.conclude(ending).map(|()| Exit::Restart(message)).map_err(volume_error)
+        self.volume.conclude(ending).map_err(volume_error)?;
+        Ok(Exit::Restart(message))
     }
 
+    /// Returns a message for the operator if the member must not restart by itself.
     fn why_stay_out(&self, ending: &Ending, was_member: bool) -> Option<String> {
+        // What a restart needs, for the member to join again.
         let condition = match ending {
             Ending::Copy(url) => {
                 return Some(joining::copy_reason(
@@ -186,6 +205,7 @@ impl Automatic {
             Ending::Removed if self.config.automatic.stays_removed => {
                 " with --rejoin-after-removal"
             }
+            // Joining again at once would undo the removal that has just happened.
             Ending::Removed if was_member => "",
             _ => return None,
         };
@@ -205,6 +225,7 @@ impl Automatic {
             (name.clone(), self.key.send(&self.client, urls, hello).await)
         };
         let mut replies: FuturesUnordered<_> = receivers.iter().map(send).collect();
+
         let mut round = Round::new();
         let limit = |round: &Round| {
             round.values().flatten().filter_map(&wait_limit).min().unwrap_or(Duration::MAX)
@@ -221,6 +242,7 @@ impl Automatic {
         Identity { id, name: self.config.flags.name.clone(), peer_urls }
     }
 
+    /// Runs a function of [`restore`] on a blocking thread.
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Config) -> restore::Result<T> + Send + 'static,

@@ -11,17 +11,21 @@ use crate::client_certificates;
 /// Returns a function that lists the certificates of these settings as they are loaded at the time,
 /// and those of connected clients.
 pub(crate) fn lister(security: &Security) -> impl Fn() -> Certificates + use<> {
-    let (clients, peers) = (security.clients.as_ref(), security.peers.as_ref());
+    let clients = security.clients.as_ref();
+    let peers = security.peers.as_ref();
     let files = [
-        ("client", clients.map(|it| it.cert.clone())),
-        ("client CA", clients.and_then(|it| it.trusted_ca.clone())),
-        ("peer", peers.map(|it| it.cert.clone())),
+        ("client", clients.map(|settings| settings.cert.clone())),
+        ("client CA", clients.and_then(|settings| settings.trusted_ca.clone())),
+        ("peer", peers.map(|settings| settings.cert.clone())),
         ("peer", security.to_peers.cert.clone()),
         ("peer CA", security.to_peers.ca.clone()),
     ];
     let mut files: Vec<(&str, PathBuf)> =
         files.into_iter().filter_map(|(purpose, path)| Some((purpose, path?))).collect();
+
+    // Incoming and outgoing peer connections usually use the same certificate.
     files.dedup();
+
     move || {
         let ends = tls::certificate_expiries();
         let loaded =

@@ -21,7 +21,7 @@ const NOTICE_MAX_SECONDS: i64 = 30 * DAY_SECONDS;
 /// A fleet may have thousands of certificates that are due, and each would be a finding and a series.
 const REPORTED_MAX: usize = 10;
 
-/// Ordered by expiry.
+/// The number of open connections for each certificate, ordered by expiry.
 static CONNECTIONS: Mutex<BTreeMap<Presented, usize>> = Mutex::new(BTreeMap::new());
 
 /// A client's certificate. Times are in seconds since 1970.
@@ -90,7 +90,7 @@ pub(crate) fn add_metrics(families: &mut Families) {
     let reported = {
         let connections = CONNECTIONS.lock();
         let mut reported = first_due(&connections, now);
-        reported.extend(connections.keys().find(|it| !it.is_due(now)).cloned());
+        reported.extend(connections.keys().find(|presented| !presented.is_due(now)).cloned());
         reported
     };
 
@@ -110,7 +110,7 @@ pub(crate) fn add_metrics(families: &mut Families) {
 /// Returns the earliest certificate that is due for each name, because a name identifies a series.
 fn first_due(connections: &BTreeMap<Presented, usize>, now: i64) -> Vec<Presented> {
     let mut due: Vec<Presented> = Vec::new();
-    for presented in connections.keys().filter(|it| it.is_due(now)) {
+    for presented in connections.keys().filter(|presented| presented.is_due(now)) {
         if due.len() == REPORTED_MAX {
             break;
         }

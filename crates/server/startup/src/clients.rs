@@ -34,6 +34,15 @@ pub(crate) enum Socket {
     Unix(std::os::unix::net::UnixStream),
 }
 
+impl Socket {
+    fn descriptor(&self) -> RawFd {
+        match self {
+            Self::Tcp(stream) => stream.as_raw_fd(),
+            Self::Unix(stream) => stream.as_raw_fd(),
+        }
+    }
+}
+
 /// The connections of clients.
 pub(crate) struct Clients {
     executor: Executor,
@@ -48,8 +57,14 @@ pub(crate) struct Clients {
 impl Clients {
     /// Prepares for up to `connections_max` connections.
     pub(crate) fn new(executor: Executor, limits: Limits, connections_max: usize) -> Self {
-        let (stop, open) = (watch::Sender::new(false), watch::Sender::new(()));
-        Self { executor, limits, connections_max, slots: slots(connections_max), stop, open }
+        Self {
+            executor,
+            limits,
+            connections_max,
+            slots: slots(connections_max),
+            stop: watch::Sender::new(false),
+            open: watch::Sender::new(()),
+        }
     }
 
     /// Accepts client connections from a listener until `stop` is called.
@@ -57,72 +72,19 @@ impl Clients {
         &self,
         bound: Bound,
         protocol: ListenerProtocol,
-        mut router: Router,
+        router: Router,
     ) -> io::Result<()> {
-        let listener = self.executor.enter(|| Listener::new(bound))?;
-        let (slots, open) = (Arc::clone(&self.slots), self.open.clone());
-        let (limits, limit, mut stopped) =
-            (self.limits, self.connections_max, self.stop.subscribe());
-        let accepting = async move {
-            let mut drained_by = Instant::now();
-            loop {
-                let accept = async {
-                    // Clients over the limit wait in the listener's backlog until the member is
-                    // ready, and then until the clients before them have been served.
-                    while open.receiver_count() >= limit {
-                        if !router.try_open() {
-                            drained_by = Instant::now() + DRAIN_TIMEOUT;
-                        } else if Instant::now() >= drained_by {
-                            break;
-                        }
-                        tokio::time::sleep(ACCEPT_BACKOFF).await;
-                    }
-                    listener.accept().await
-                };
-                let accepted = tokio::select! {
-                    biased;
-                    () = stop_requested(&mut stopped) => return,
-                    accepted = accept => accepted,
-                };
-                match accepted {
-                    Ok(mut socket) if open.receiver_count() < limit => {
-                        let is_early = !router.try_open();
-                        let descriptor = match &socket {
-                            Socket::Tcp(stream) => stream.as_raw_fd(),
-                            Socket::Unix(stream) => stream.as_raw_fd(),
-                        };
-                        let mut edges =
-                            Box::new(Edges { router: router.clone(), limits, socket: descriptor });
-                        let (slot, stopped) = (slots.take(), stopped.clone());
-                        let (protocol, counted) = (protocol.clone(), open.subscribe());
-                        let has_waited = is_early || Instant::now() < drained_by;
-                        let all = is_early.then(|| open.clone());
-                        executor::spawn(async move {
-                            if let Some(all) = all {
-                                let is_crowded = || all.receiver_count() > limit / 2;
-                                let hold = early::hold(socket, &mut edges.router, is_crowded);
-                                match Box::pin(hold).await {
-                                    Some(released) => socket = released,
-                                    None => return,
-                                }
-                            }
-                            let handshake = limits.start_timeout;
-                            let has_data = has_waited && early::has_data(descriptor);
-                            let connection =
-                                Connection { front: edges, handshake, slot, has_data, stopped };
-                            connection.over(socket, protocol).await;
-                            drop(counted);
-                        });
-                    }
-                    Ok(_) => tracing::warn!(limit, "too many client connections, refused one"),
-                    Err(error) => {
-                        tracing::warn!(%error, "failed to accept a client connection");
-                        tokio::time::sleep(ACCEPT_BACKOFF).await;
-                    }
-                }
-            }
+        let accept_loop = AcceptLoop {
+            listener: self.executor.enter(|| Listener::new(bound))?,
+            protocol,
+            router,
+            limits: self.limits,
+            connections_max: self.connections_max,
+            slots: Arc::clone(&self.slots),
+            open: self.open.clone(),
+            drained_by: Instant::now(),
         };
-        self.executor.spawn(Priority::Normal, accepting).detach();
+        self.executor.spawn(Priority::Normal, accept_loop.run(self.stop.subscribe())).detach();
         Ok(())
     }
 
@@ -137,14 +99,105 @@ impl Clients {
     }
 }
 
-/// Serves the client APIs of a member.
-struct Edges {
+/// Accepts the connections of one listener.
+struct AcceptLoop {
+    listener: Listener,
+    protocol: ListenerProtocol,
     router: Router,
     limits: Limits,
-    socket: RawFd,
+    /// The limit for the connections of all listeners together.
+    connections_max: usize,
+    slots: Arc<ConnectionSlots>,
+    /// Each open connection of any listener holds a receiver.
+    open: watch::Sender<()>,
+    /// Until this time, the backlog may still hold clients that came before the member was ready.
+    drained_by: Instant,
 }
 
-impl Frontend for Edges {
+impl AcceptLoop {
+    async fn run(mut self, mut stopped: watch::Receiver<bool>) {
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                () = stop_requested(&mut stopped) => return,
+                accepted = self.accept() => accepted,
+            };
+
+            let limit = self.connections_max;
+            match accepted {
+                Ok(socket) if !self.is_full() => self.spawn_connection(socket, stopped.clone()),
+                Ok(_) => tracing::warn!(limit, "too many client connections, refused one"),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to accept a client connection");
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                }
+            }
+        }
+    }
+
+    async fn accept(&mut self) -> io::Result<Socket> {
+        // Clients over the limit wait in the listener's backlog until the member is ready, and then
+        // until the clients before them have been served. Later ones are accepted, to be refused.
+        while self.is_full() {
+            let is_ready = self.router.try_open();
+            if !is_ready {
+                self.drained_by = Instant::now() + DRAIN_TIMEOUT;
+            } else if Instant::now() >= self.drained_by {
+                break;
+            }
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
+        }
+
+        self.listener.accept().await
+    }
+
+    fn is_full(&self) -> bool {
+        self.open.receiver_count() >= self.connections_max
+    }
+
+    /// Starts the task that serves a connection.
+    fn spawn_connection(&mut self, mut socket: Socket, stopped: watch::Receiver<bool>) {
+        let is_early = !self.router.try_open();
+        let descriptor = socket.descriptor();
+        let router = self.router.clone();
+        let mut frontend = Box::new(MemberFrontend { router, limits: self.limits, descriptor });
+        let protocol = self.protocol.clone();
+        let handshake_timeout = self.limits.start_timeout;
+
+        let slot = self.slots.take();
+        let counted = self.open.subscribe();
+        let has_waited = is_early || Instant::now() < self.drained_by;
+        let early_connections = is_early.then(|| self.open.clone());
+        let crowded_above = self.connections_max / 2;
+
+        executor::spawn(async move {
+            // A connection that arrives before the member is ready is held until then.
+            if let Some(connections) = early_connections {
+                let is_crowded = || connections.receiver_count() > crowded_above;
+                let hold = early::hold(socket, &mut frontend.router, is_crowded);
+                match Box::pin(hold).await {
+                    Some(released) => socket = released,
+                    None => return,
+                }
+            }
+
+            // A client that has waited may have sent its request long ago, and is not idle.
+            let has_data = has_waited && early::has_data(descriptor);
+            let connection = Connection { frontend, handshake_timeout, slot, has_data, stopped };
+            connection.serve(socket, protocol).await;
+            drop(counted);
+        });
+    }
+}
+
+/// Serves the client APIs of a member on one connection.
+struct MemberFrontend {
+    router: Router,
+    limits: Limits,
+    descriptor: RawFd,
+}
+
+impl Frontend for MemberFrontend {
     fn serve(
         self: Box<Self>,
         stream: Box<dyn Stream>,
@@ -152,7 +205,7 @@ impl Frontend for Edges {
         stopped: watch::Receiver<bool>,
     ) -> secure::Serving {
         let router = self.router.for_client(client.remote).with_security(client.security);
-        let router = router.with_socket(self.socket);
+        let router = router.with_socket(self.descriptor);
         Box::pin(serve_connection(stream, router, self.limits, client.slot, stopped))
     }
 }
@@ -188,15 +241,21 @@ impl Listener {
 
     pub(crate) async fn accept(&self) -> io::Result<Socket> {
         match self {
-            Self::Tcp(listener) => Ok(Socket::Tcp(listener.accept().await?.0.into_std()?)),
-            Self::Unix(listener) => Ok(Socket::Unix(listener.accept().await?.0.into_std()?)),
+            Self::Tcp(listener) => {
+                let (stream, _) = listener.accept().await?;
+                Ok(Socket::Tcp(stream.into_std()?))
+            }
+            Self::Unix(listener) => {
+                let (stream, _) = listener.accept().await?;
+                Ok(Socket::Unix(stream.into_std()?))
+            }
         }
     }
 }
 
 /// Waits until `stopped` turns true or its sender is dropped.
 pub(crate) async fn stop_requested(stopped: &mut watch::Receiver<bool>) {
-    let _ = stopped.wait_for(|stop| *stop).await.is_ok();
+    drop(stopped.wait_for(|stop| *stop).await);
 }
 
 /// Creates the slots that limit idle client connections. `connections_max` is the limit for all

@@ -20,6 +20,7 @@ pub(crate) fn prepare(config: &Config) {
     if let Err(error) = platform::raise_open_files_limit() {
         tracing::warn!(%error, "failed to raise the open file limit");
     }
+
     // The process may have inherited open descriptors from its supervisor, so the open ones are
     // subtracted from the limit.
     let open = platform::open_files().unwrap_or(0);
@@ -46,7 +47,7 @@ pub(crate) fn for_dns() -> usize {
 
 /// Returns the limit for client connections: whatever files, peers and DNS leave over.
 pub(crate) fn for_clients(config: &Config) -> usize {
-    let dns = config.dns.as_ref().map_or(0, |_| for_dns());
+    let dns = if config.dns.is_some() { for_dns() } else { 0 };
     limit().saturating_sub(FOR_FILES + for_peers() + dns).max(1)
 }
 

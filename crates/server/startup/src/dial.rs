@@ -35,6 +35,7 @@ impl Dialer {
     /// Creates a dialer and reads the certificate files named in `settings`.
     pub(crate) fn new(settings: &ClientSettings) -> Result<Self, TlsError> {
         let tls = connector(settings)?;
+
         // Expiry warnings and metrics must follow the files even while no connection is opened.
         if let Some(tls) = tls.clone() {
             let paths = [&settings.ca, &settings.cert, &settings.key].into_iter().flatten();
@@ -43,6 +44,7 @@ impl Dialer {
                 async move { tls.refresh().await }
             });
         }
+
         Ok(Self {
             settings: settings.clone(),
             tls: OnceCell::new_with(tls),
@@ -51,18 +53,24 @@ impl Dialer {
         })
     }
 
+    /// Creates the dialer for peer URLs.
     pub(crate) fn to_peers(config: &Config) -> Result<Self, TlsError> {
-        let urls = config.flags.initial_advertise_peer_urls.iter();
-        let mut addresses = urls.filter_map(|url| url.host().parse::<IpAddr>().ok());
-        let local = addresses.find(|it| !it.is_unspecified());
-        let local = local.filter(|_| config.gates.is_on("SetMemberLocalAddr"));
-        let crl = config
-            .security
-            .peers
-            .as_ref()
-            .filter(|it| it.asks_for_certificates())
-            .and_then(|it| it.revoked.clone());
+        // With this feature gate, connections come from the first advertised IP address.
+        let local = if config.gates.is_on("SetMemberLocalAddr") {
+            let urls = config.flags.initial_advertise_peer_urls.iter();
+            let mut addresses = urls.filter_map(|url| url.host().parse::<IpAddr>().ok());
+            addresses.find(|address| !address.is_unspecified())
+        } else {
+            None
+        };
+
+        // The revocation list applies only if the peer listener asks for certificates.
+        let crl = match &config.security.peers {
+            Some(listener) if listener.asks_for_certificates() => listener.revoked.clone(),
+            _ => None,
+        };
         let revocations = crl.map(Revocations::watch).transpose()?;
+
         Ok(Self { local, revocations, ..Self::new(&config.security.to_peers)? })
     }
 
@@ -87,16 +95,14 @@ impl Connector for Dialer {
                 Scheme::Https => url.tcp_address()?.server_name().to_owned(),
                 Scheme::Unixs => "localhost".to_owned(),
             };
+
             let tls = self.tls.get_or_try_init(async || tls::client(&self.settings, Alpn::Http1));
-            let unusable =
-                |error: TlsError| gonet::Fault::TlsFiles.saying(types::with_causes(&error));
-            let secure = tls
-                .await
-                .map_err(unusable)
-                .map_err(io::Error::other)?
-                .connect(&host, read_ahead(stream))
-                .await;
+            let tls = tls.await.map_err(|error| {
+                io::Error::other(gonet::Fault::TlsFiles.saying(types::with_causes(&error)))
+            })?;
+            let secure = tls.connect(&host, read_ahead(stream)).await;
             let secure = secure.map_err(|error| io::Error::other(tls::cause(&error)))?;
+
             Ok(match &self.revocations {
                 Some(revocations) => {
                     Box::new(tls::Worded(revocations.until_revoked(secure))) as BoxedIo

@@ -23,12 +23,11 @@ pub(crate) fn open(config: &Config) -> Result<Option<Server>, StartError> {
             other.port() == address.port() && other.is_ipv4() != address.is_ipv4()
         };
         let keeps_to_family = dns.addresses.iter().any(shares_port);
-        bind(
-            *address,
-            ListenOptions { reuses_port: config.flags.socket_reuse_port, keeps_to_family },
-        )
+        let reuses_port = config.flags.socket_reuse_port;
+        bind(*address, ListenOptions { reuses_port, keeps_to_family })
     });
     let ports = ports.collect::<Result<_, _>>()?;
+
     let settings = Settings {
         prefix: dns.prefix.clone(),
         zones: dns.zones.iter().map(|zone| Name::parse(zone).expect("`config` checks")).collect(),
@@ -46,6 +45,7 @@ pub(crate) fn open(config: &Config) -> Result<Option<Server>, StartError> {
     let server =
         Server::start(ports, settings, limits, dns::TcpLimits::new(descriptors::for_dns()));
     let server = server.map_err(|source| StartError::System { operation: "serve DNS", source })?;
+
     let addresses: Vec<String> = dns.addresses.iter().map(ToString::to_string).collect();
     tracing::info!(kind = "dns", ?addresses, zones = ?dns.zones, prefix = dns.prefix, "configured listeners");
     Ok(Some(server))
@@ -60,18 +60,22 @@ fn own_addresses(config: &Config, listeners: &[SocketAddr]) -> Vec<IpAddr> {
     if !bound.iter().any(IpAddr::is_unspecified) {
         return if found.is_empty() { bound } else { found };
     }
+
+    // A wildcard listener does not tell its addresses, so the advertised ones stand in for them.
     let advertised =
         config.flags.advertise_client_urls.iter().filter_map(|url| url.host().parse().ok());
     found.extend(advertised.filter(is_public));
+
     if found.is_empty() {
         let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
-        let mut addresses =
-            interfaces.filter_map(|it| Some(it.address?.as_sockaddr_in()?.ip().into()));
+        let mut addresses = interfaces
+            .filter_map(|interface| Some(interface.address?.as_sockaddr_in()?.ip().into()));
         found.push(addresses.find(is_public).unwrap_or(Ipv4Addr::LOCALHOST.into()));
     }
     found
 }
 
+/// Binds an address for both TCP and UDP.
 fn bind(address: SocketAddr, options: ListenOptions) -> Result<Port, StartError> {
     let failed = |network, transport, error: io::Error| {
         let user = match error.kind() {
@@ -86,6 +90,7 @@ fn bind(address: SocketAddr, options: ListenOptions) -> Result<Port, StartError>
         };
         StartError::Listen { network, address: address.to_string(), error, user }
     };
+
     let tcp =
         gonet::listen(address, options).map_err(|error| failed("tcp", Transport::Tcp, error))?;
     Port::beside(tcp).map_err(|error| failed("udp", Transport::Udp, error))
@@ -97,9 +102,10 @@ pub(crate) fn add_metrics(stats: &Stats, families: &mut Families) {
         families.counter("etcd_dns_questions_total", help, &[("type", kind)], count as f64);
     }
     for (protocol, code, count) in stats.responses() {
-        let (help, labels) = ("DNS responses.", [("code", code), ("protocol", protocol)]);
-        families.counter("etcd_dns_responses_total", help, &labels, count as f64);
+        let labels = [("code", code), ("protocol", protocol)];
+        families.counter("etcd_dns_responses_total", "DNS responses.", &labels, count as f64);
     }
+
     for (name, help, count) in [
         (
             "etcd_dns_truncated_responses_total",
@@ -120,6 +126,7 @@ pub(crate) fn add_metrics(stats: &Stats, families: &mut Families) {
     ] {
         families.counter(name, help, &[], count.value() as f64);
     }
+
     for (name, help, count) in [
         ("etcd_dns_records", "Keys in the DNS zones.", &stats.records),
         ("etcd_dns_broken_records", "Keys that are missing from DNS answers.", &stats.broken),

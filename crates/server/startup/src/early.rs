@@ -39,7 +39,9 @@ pub(crate) async fn hold(
         is_open = router.open() => is_open,
         exempt = watched.wait_until_exempt(is_crowded) => exempt.is_ok(),
     };
-    watched.into_socket().ok().filter(|_| may_proceed)
+
+    let socket = watched.into_socket().ok()?;
+    may_proceed.then_some(socket)
 }
 
 /// A [`Socket`] that is registered with the async runtime.
@@ -102,6 +104,7 @@ impl Watched {
             Self::Tcp(stream) => stream.as_raw_fd(),
             Self::Unix(stream) => stream.as_raw_fd(),
         })?;
+
         let is_http1 =
             !matches!(head[..], [] | [TLS_HANDSHAKE, ..]) && !head.starts_with(HTTP2_START);
         if !is_http1 || is_crowded {

@@ -118,7 +118,7 @@ pub enum StartError {
          this member again, or restore a backup with `etcdutl snapshot restore`"
     )]
     NoRepair(String),
-    /// A thread or runtime could not be started.
+    /// The operating system has refused an operation, for example to start a thread.
     #[error("{operation}")]
     System {
         /// What the server tried to do when the error occurred.

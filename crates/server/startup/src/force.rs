@@ -20,15 +20,15 @@ use joining::{Occupant, Presence};
 use membership::Member;
 use peers::client::{Call, Client, ClientError};
 use runtime::Options;
-use runtime::boot::{BootError, Booted, Found};
+use runtime::boot::{BootError, Found};
 use runtime::hello::PRESENCE_PATH;
 use types::{ClusterId, NodeId};
 
 use crate::error::StartError;
 use crate::interim::{self, Reason};
-use crate::open;
+use crate::open::{self, Opened};
 use crate::original::Search;
-use crate::ports::{ClientPort, PeerPort};
+use crate::ports::Ports;
 
 /// This file exists if the last start had the flag. Its name ends in `.tmp`, because Go's etcd
 /// warns about any other unknown file in the log directory.
@@ -62,8 +62,8 @@ pub(crate) async fn open(
     config: &Config,
     options: &mut Options,
     client: &Client,
-    ports: (&[PeerPort], &[ClientPort]),
-) -> Result<(Booted, Vec<Member>), StartError> {
+    ports: Ports<'_>,
+) -> Result<Opened, StartError> {
     // If the directory cannot be read, opening it reports that.
     let path = options.paths.wal.join(FLAG_FILE);
     let had_flag = options.disk.exists(&path).unwrap_or(false);
@@ -77,6 +77,7 @@ pub(crate) async fn open(
         None => open::or_bootstrap(config, options, client).await?,
     };
 
+    // If the next start has the flag too, this file tells it that the flag may be left over.
     options.disk.open(&path, OpenMode::CreateOrOpen).map_err(unrecorded)?;
     options.disk.sync_dir(&options.paths.wal).map_err(unrecorded)?;
     Ok(opened)
@@ -100,16 +101,17 @@ async fn open_unless_needed(
     config: &Config,
     options: &Options,
     client: &Client,
-    (peers, clients): (&[PeerPort], &[ClientPort]),
+    Ports { peers, clients }: Ports<'_>,
     flag: Flag,
-) -> Result<Option<(Booted, Vec<Member>)>, StartError> {
+) -> Result<Option<Opened>, StartError> {
     let ordinary = Options { force_new_cluster: false, ..options.clone() };
     let opened = match open::or_bootstrap(config, &ordinary, client).await {
         // The log of a backup from etcd 3.4 has a gap, which only the flag fills.
         Err(StartError::Boot(BootError::Raft(_))) if flag == Flag::New => return Ok(None),
         opened => opened?,
     };
-    let (booted, _) = &opened;
+
+    let booted = &opened.booted;
     match booted.found {
         // There is no cluster to replace yet.
         Found::Fresh | Found::Unbootstrapped => return Ok(Some(opened)),
@@ -215,9 +217,13 @@ impl Others<'_> {
         let mut changed = BTreeMap::new();
         for response in responses.values() {
             let Response::Running(list) = response else { continue };
-            let silent = list.iter().filter(|it| !responses.contains_key(&it.id));
-            let unknown = silent.filter(|it| !stored.iter().any(|known| is_same_peer(known, it)));
-            changed.extend(unknown.filter(|it| it.id != self.own.id).map(|it| (it.id, it.clone())));
+            for member in list {
+                let has_responded = responses.contains_key(&member.id);
+                let is_stored = stored.iter().any(|known| is_same_peer(known, member));
+                if !has_responded && !is_stored && member.id != self.own.id {
+                    changed.insert(member.id, member.clone());
+                }
+            }
         }
         responses.extend(self.ask_all(changed.values()).await);
 
@@ -247,6 +253,7 @@ impl Others<'_> {
         match self.client.get_members(std::slice::from_ref(url), ASK_TIMEOUT).await {
             // The URL may now belong to another cluster.
             Ok((cluster, list)) => (cluster == self.cluster).then_some(Response::Running(list)),
+            // A member that is starting refuses `/members`, but serves its presence.
             Err(ClientError::Refused { .. }) => {
                 let reply = self.client.call(url, Call::get(PRESENCE_PATH), ASK_TIMEOUT).await;
                 let presence: Presence = serde_json::from_slice(&reply.ok()?.body).ok()?;

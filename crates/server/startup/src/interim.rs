@@ -25,8 +25,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::clients::{self, Listener};
 use crate::error::StartError;
+use crate::listeners::Bound;
 use crate::ports::{ClientPort, PeerPort};
-use crate::secure::{Client, Connection, Frontend, Serving, Stream};
+use crate::secure::{Client, Connection, Frontend, ListenerProtocol, Serving, Stream};
 
 /// Maximum number of connections per port.
 const CONNECTIONS_MAX: usize = 64;
@@ -41,28 +42,41 @@ const RUNNING: &str = "waiting for a leader, and to catch up with it";
 /// servers are compiled once instead of once per caller.
 type Responder = Arc<dyn Fn(&str, &[u8]) -> PeerReply + Send + Sync>;
 
-/// Why the member is not ready, and when that was last logged.
+/// Why the member is not ready. All clones share the reason.
 #[derive(Clone)]
-pub(crate) struct Reason(Arc<Mutex<(String, Instant)>>);
+pub(crate) struct Reason(Arc<Mutex<CurrentReason>>);
+
+struct CurrentReason {
+    text: String,
+    logged_at: Instant,
+}
 
 impl Reason {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new((StartCheck::STARTING.to_owned(), Instant::now()))))
+        let text = StartCheck::STARTING.to_owned();
+        Self(Arc::new(Mutex::new(CurrentReason { text, logged_at: Instant::now() })))
     }
 
     /// Resets the reason to the default for a running member: waiting for a leader.
     pub(crate) fn reset(&self) {
-        RUNNING.clone_into(&mut self.0.lock().0);
+        RUNNING.clone_into(&mut self.0.lock().text);
     }
 
+    /// Sets the reason. It is logged if it has changed, and again after each [`LOG_INTERVAL`].
     pub(crate) fn set(&self, reason: &str) {
-        let mut last = self.0.lock();
+        let mut current = self.0.lock();
+
+        // An ordinary start deserves no warning.
         if reason == StartCheck::STARTING {
-            reason.clone_into(&mut last.0);
-        } else if last.0 != reason || last.1.elapsed() >= LOG_INTERVAL {
+            reason.clone_into(&mut current.text);
+        } else if current.text != reason || current.logged_at.elapsed() >= LOG_INTERVAL {
             tracing::warn!(reason, "not ready");
-            *last = (reason.to_owned(), Instant::now());
+            *current = CurrentReason { text: reason.to_owned(), logged_at: Instant::now() };
         }
+    }
+
+    fn text(&self) -> String {
+        self.0.lock().text.clone()
     }
 }
 
@@ -80,29 +94,31 @@ pub(crate) fn serve_clients(
         let protocol = port.protocol.clone();
         let probes =
             Probes { reason: reason.clone(), waiting: waiting.cloned(), scope: port.scope };
-        tasks.spawn(async move {
-            let (slots, stop) = (clients::slots(CONNECTIONS_MAX), watch::Sender::new(false));
-            let mut connections = JoinSet::new();
-            loop {
-                let accepted = listener.accept().await;
-                let connection = Connection {
-                    has_data: false,
-                    front: Box::new(probes.clone()),
-                    handshake: CONNECTION_TIMEOUT,
-                    slot: slots.take(),
-                    stopped: stop.subscribe(),
-                };
-                spawn(
-                    &mut connections,
-                    accepted.map(|socket| connection.over(socket, protocol.clone())),
-                )
-                .await;
-            }
-        });
+        tasks.spawn(accept_clients(listener, protocol, probes));
     }
     Ok(tasks)
 }
 
+async fn accept_clients(listener: Listener, protocol: ListenerProtocol, probes: Probes) {
+    let slots = clients::slots(CONNECTIONS_MAX);
+    // This never turns true: the connections end when this task is dropped.
+    let stop = watch::Sender::new(false);
+    let mut connections = JoinSet::new();
+    loop {
+        let accepted = listener.accept().await;
+        let connection = Connection {
+            has_data: false,
+            frontend: Box::new(probes.clone()),
+            handshake_timeout: CONNECTION_TIMEOUT,
+            slot: slots.take(),
+            stopped: stop.subscribe(),
+        };
+        let serving = accepted.map(|socket| connection.serve(socket, protocol.clone()));
+        spawn(&mut connections, serving).await;
+    }
+}
+
+/// Responds to the clients of one port.
 #[derive(Clone)]
 struct Probes {
     reason: Reason,
@@ -116,18 +132,20 @@ impl Probes {
             return text(StatusCode::OK, "ok\n".to_owned());
         }
 
-        let mut reason = self.reason.0.lock().0.clone();
+        let mut reason = self.reason.text();
         if path == WAITING_PATH && !self.scope.is_console() {
             let (head, body) = frontend::waiting_reply(&self.waiting(reason)).into_parts();
             return PeerReply { status: head.status, headers: head.headers, body };
         }
+
+        // A browser also learns which members are missing, unless this port requires a login.
         if path.starts_with("/console") && self.scope != Scope::ConsoleForUsers {
             reason = self.waiting(reason).summary();
         }
         text(StatusCode::SERVICE_UNAVAILABLE, format!("[-]membership failed: {reason}\n"))
     }
 
-    /// A membership problem explains more than the missing peers do.
+    /// Returns the missing peers, or else a membership problem, which explains more.
     fn waiting(&self, reason: String) -> Waiting {
         match &self.waiting {
             Some(waiting) if reason == RUNNING => waiting.borrow().clone(),
@@ -175,13 +193,14 @@ fn accept_peers(ports: &[PeerPort], respond: Responder) -> Result<JoinSet<()>, S
     let mut tasks = JoinSet::new();
     for port in ports {
         let listener =
-            port.bound.try_clone().and_then(|it| it.into_peer_listener()).map_err(failed)?;
-        let (handshake, respond) = (port.handshake.clone(), respond.clone());
+            port.bound.try_clone().and_then(Bound::into_peer_listener).map_err(failed)?;
+        let handshake = port.handshake.clone();
+        let respond = respond.clone();
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
-                let (accepted, respond) =
-                    (listener.accept_with(handshake.clone()).await, respond.clone());
+                let accepted = listener.accept_with(handshake.clone()).await;
+                let respond = respond.clone();
                 let connection = accepted.map(|secured| async move {
                     if let Some(stream) = secured.await {
                         serve(Box::new(stream), false, respond).await;
@@ -199,37 +218,50 @@ async fn spawn(
     connections: &mut JoinSet<()>,
     accepted: io::Result<impl Future<Output = ()> + Send + 'static>,
 ) {
-    let Ok(connection) = accepted else { return tokio::time::sleep(clients::ACCEPT_BACKOFF).await };
+    let Ok(connection) = accepted else {
+        tokio::time::sleep(clients::ACCEPT_BACKOFF).await;
+        return;
+    };
+
     connections.spawn(async { drop(timeout(CONNECTION_TIMEOUT, connection).await) });
     if connections.len() >= CONNECTIONS_MAX {
         connections.join_next().await;
     }
 }
 
+/// Serves HTTP on one connection.
 async fn serve(stream: Box<dyn Stream>, is_http2: bool, respond: Responder) {
-    let service = service_fn(move |request: Request<Incoming>| {
-        let ((head, body), respond) = (request.into_parts(), respond.clone());
-        async move {
-            // Only a hello has a body that takes effect, and no web page may send one.
-            if head.uri.path() == hello::HELLO_PATH && WebPages::default().is_foreign(&head, true) {
-                let mut refusal = Response::new(Full::default());
-                *refusal.status_mut() = StatusCode::FORBIDDEN;
-                return Ok(refusal);
-            }
-
-            let body = Limited::new(body, hello::HELLO_MAX_BYTES).collect().await;
-            let reply = respond(head.uri.path(), &body.map(|it| it.to_bytes()).unwrap_or_default());
-            let mut response = Response::new(Full::new(reply.body));
-            (*response.status_mut(), *response.headers_mut()) = (reply.status, reply.headers);
-            Ok::<_, Infallible>(response)
-        }
+    let service = service_fn(move |request| {
+        let respond = respond.clone();
+        async move { Ok::<_, Infallible>(handle(request, respond).await) }
     });
+
     let stream = TokioIo::new(stream);
     drop(if is_http2 {
         http2::Builder::new(TokioExecutor::new()).serve_connection(stream, service).await
     } else {
         http1::Builder::new().keep_alive(false).serve_connection(stream, service).await
     });
+}
+
+async fn handle(request: Request<Incoming>, respond: Responder) -> Response<Full<Bytes>> {
+    // Only a hello has a body that takes effect, and no web page may send one.
+    let (head, body) = request.into_parts();
+    if head.uri.path() == hello::HELLO_PATH && WebPages::default().is_foreign(&head, true) {
+        let mut refusal = Response::new(Full::default());
+        *refusal.status_mut() = StatusCode::FORBIDDEN;
+        return refusal;
+    }
+
+    // A body that is too large or incomplete counts as empty.
+    let body = Limited::new(body, hello::HELLO_MAX_BYTES).collect().await;
+    let body = body.map(|collected| collected.to_bytes()).unwrap_or_default();
+
+    let reply = respond(head.uri.path(), &body);
+    let mut response = Response::new(Full::new(reply.body));
+    *response.status_mut() = reply.status;
+    *response.headers_mut() = reply.headers;
+    response
 }
 
 fn text(status: StatusCode, body: String) -> PeerReply {

@@ -22,14 +22,17 @@ pub(crate) fn bind(url: &EndpointUrl, config: &Config) -> Result<Bound, StartErr
         let address = url.address().to_owned();
         StartError::Listen { network, address, error, user }
     };
+
     if url.scheme().is_unix() {
         let bound = bind_unix(url.socket_path()).map(Bound::Unix);
         return bound.map_err(|error| failed(error, String::new()));
     }
+
     let address = resolve(url).map_err(|error| failed(error, String::new()))?;
     let keeps_to_family = shares_port(address, config);
     let options = ListenOptions { reuses_port: config.flags.socket_reuse_port, keeps_to_family };
     gonet::listen(address, options).map(Bound::Tcp).map_err(|error| {
+        // If the port is taken, tell the operator which process has it.
         let is_in_use = error.kind() == io::ErrorKind::AddrInUse;
         let user = if is_in_use {
             format!("; {}", platform::port_user(address, platform::Transport::Tcp))
@@ -54,7 +57,8 @@ fn shares_port(address: SocketAddr, config: &Config) -> bool {
         .any(|url| resolve(url).is_ok_and(|other| other.is_ipv4() != address.is_ipv4()))
 }
 
-/// Replaces a socket file left by a process that has exited, but not one that is in use.
+/// Binds a unix socket. Replaces a socket file that an exited process has left, but not one that is
+/// in use.
 fn bind_unix(path: &str) -> io::Result<UnixListener> {
     match UnixListener::bind(path) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {

@@ -26,11 +26,13 @@ const START_THREADS_MAX: usize = 8;
 /// Size of a log segment, as in etcd.
 const SEGMENT_BYTES: u64 = 64_000_000;
 
+/// Returns the settings of the member.
 pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
     let flags = &config.flags;
     let ticks = usize::try_from(config.election_ticks()).unwrap_or(usize::MAX);
     let timing =
         Timing { tick: Duration::from_millis(flags.heartbeat_interval), election_ticks: ticks };
+
     Ok(Options {
         archive: archive_of(config)?,
         disk: Arc::new(OsDisk) as Arc<dyn Disk>,
@@ -56,28 +58,7 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
             batch_rows: config.compaction_batch_rows(),
             pause: config.compaction_interval(),
         },
-        policies: Policies {
-            retention: config.retention,
-            clears_quota_alarm: flags.quota_alarm == QuotaAlarm::Auto,
-            compacts_before_quota: flags.compact_before_quota
-                && config.quota_limit_bytes().is_some(),
-            lease_checkpoints: match config.gates.is_on("LeaseCheckpoint") {
-                false => LeaseCheckpoints::Off,
-                true if config.gates.is_given("LeaseCheckpoint") => LeaseCheckpoints::AsInGo,
-                true => LeaseCheckpoints::HiddenFromGo,
-            },
-            token_ttl: Duration::from_secs(flags.auth_token_ttl.get()),
-            scrub_interval: flags.scrub_interval,
-            scrub_bytes_per_second: flags.scrub_bytes_per_second.get(),
-            hash_check: flags.corrupt_check_time,
-            compaction_hash_check: config.compaction_hash_check(),
-            records_authors: flags.record_authors,
-            promotes_learners: flags.auto_promote,
-            has_force_flag: flags.force_new_cluster,
-            is_automatic: flags.initial_cluster_state == ClusterState::Auto,
-            is_standby: flags.learner_serves_clients,
-            leader_priority: flags.leader_priority,
-        },
+        policies: policies_of(config),
         max_learners: config.learners_max(),
         no_sync: flags.unsafe_no_fsync,
         strict_reconfig_check: flags.strict_reconfig_check,
@@ -88,6 +69,35 @@ pub(crate) fn options_of(config: &Config) -> Result<Options, StartError> {
         segment_bytes: SEGMENT_BYTES,
         start_threads: platform::cores().min(START_THREADS_MAX),
     })
+}
+
+fn policies_of(config: &Config) -> Policies {
+    let flags = &config.flags;
+    let lease_checkpoints = if !config.gates.is_on("LeaseCheckpoint") {
+        LeaseCheckpoints::Off
+    } else if config.gates.is_given("LeaseCheckpoint") {
+        LeaseCheckpoints::AsInGo
+    } else {
+        LeaseCheckpoints::HiddenFromGo
+    };
+
+    Policies {
+        retention: config.retention,
+        clears_quota_alarm: flags.quota_alarm == QuotaAlarm::Auto,
+        compacts_before_quota: flags.compact_before_quota && config.quota_limit_bytes().is_some(),
+        lease_checkpoints,
+        token_ttl: Duration::from_secs(flags.auth_token_ttl.get()),
+        scrub_interval: flags.scrub_interval,
+        scrub_bytes_per_second: flags.scrub_bytes_per_second.get(),
+        hash_check: flags.corrupt_check_time,
+        compaction_hash_check: config.compaction_hash_check(),
+        records_authors: flags.record_authors,
+        promotes_learners: flags.auto_promote,
+        has_force_flag: flags.force_new_cluster,
+        is_automatic: flags.initial_cluster_state == ClusterState::Auto,
+        is_standby: flags.learner_serves_clients,
+        leader_priority: flags.leader_priority,
+    }
 }
 
 /// Returns the archive settings without contacting the store, so that a store outage cannot block
@@ -153,6 +163,7 @@ pub(crate) fn listed_origins(config: &Config) -> Option<BTreeSet<String>> {
     config.flags.cors.as_ref()?.0.clone()
 }
 
+/// Returns the settings that decide which web pages may send requests to this server.
 pub(crate) fn web_pages(config: &Config) -> WebPages {
     let origins = listed_origins(config);
     WebPages {
@@ -165,15 +176,10 @@ pub(crate) fn web_pages(config: &Config) -> WebPages {
 
 /// Returns the host names that the operator has given this member, in lower case.
 fn own_names(config: &Config) -> BTreeSet<String> {
-    let urls = config.flags.advertise_client_urls.iter().chain(&config.flags.listen_console_urls);
-    let listed = config
-        .flags
-        .host_whitelist
-        .0
-        .iter()
-        .flatten()
-        .chain(&config.flags.console_hosts)
-        .map(String::as_str);
+    let flags = &config.flags;
+    let urls = flags.advertise_client_urls.iter().chain(&flags.listen_console_urls);
+    let whitelisted = flags.host_whitelist.0.iter().flatten();
+    let listed = whitelisted.chain(&flags.console_hosts).map(String::as_str);
     urls.map(EndpointUrl::host).chain(listed).map(str::to_ascii_lowercase).collect()
 }
 

@@ -74,10 +74,13 @@ pub(crate) async fn follow_limit(handle: Handle, config: Config) {
     // Loading the data may have taken minutes since the limit was first read.
     let mut memory = Memory::of(&config);
     loop {
-        let (limit_bytes, value_bytes) = (memory.limit_bytes, memory.value_bytes());
+        let limit_bytes = memory.limit_bytes;
+        let value_bytes = memory.value_bytes();
         handle.resize(memory.budget(), value_bytes);
         memory.guard();
         tracing::info!(limit_bytes, value_bytes, "set the memory limit");
+
+        // A limit from the flag never changes.
         if config.flags.memory_limit_bytes > 0 {
             return;
         }
@@ -101,8 +104,9 @@ fn parse_soft_limit(text: &str) -> Option<u64> {
     if matches!(text, "" | "off") {
         return Some(u64::MAX);
     }
-    let (number, unit) =
-        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
+
+    let digit_count = text.bytes().take_while(u8::is_ascii_digit).count();
+    let (number, unit) = text.split_at(digit_count);
     let shift = match unit {
         "" | "B" => 0,
         "KiB" => 10,

@@ -21,13 +21,19 @@ const LOCK_BACKOFF: Duration = Duration::from_millis(50);
 /// them.
 const HUGE_PAGES_STORE_BYTES_MIN: usize = 512 << 20;
 
-/// Opens the data directory, bootstrapping it if needed. Also returns the members that are known
-/// before the log is applied.
+/// An open data directory.
+pub(crate) struct Opened {
+    pub(crate) booted: Booted,
+    /// The members that are known before the log is applied, from a bootstrap or a repair.
+    pub(crate) known: Vec<Member>,
+}
+
+/// Opens the data directory, bootstrapping it if needed.
 pub(crate) async fn or_bootstrap(
     config: &Config,
     options: &Options,
     client: &Client,
-) -> Result<(Booted, Vec<Member>), StartError> {
+) -> Result<Opened, StartError> {
     let has_log = boot::has_log(options)
         .map_err(|source| StartError::System { operation: "look for log", source })?;
     if has_log {
@@ -36,34 +42,43 @@ pub(crate) async fn or_bootstrap(
                 "discovery token is ignored since cluster already initialized; valid logs are found"
             );
         }
-        let (booted, peers) = or_repair(config, options, client, None).await?;
-        if booted.found != Found::Unbootstrapped
-            || config.flags.initial_cluster_state != ClusterState::New
-        {
-            return Ok((booted, peers));
+        let opened = or_repair(config, options, client, None).await?;
+
+        // If the first start of a new cluster's member was interrupted, its log may lack the initial
+        // members. The files are then closed, and the bootstrap is repeated.
+        let must_bootstrap_again = opened.booted.found == Found::Unbootstrapped
+            && config.flags.initial_cluster_state == ClusterState::New;
+        if !must_bootstrap_again {
+            return Ok(opened);
         }
     }
+
     let attempt = if has_log { Attempt::Again } else { Attempt::First };
     let plan = bootstrap::plan(config, client, attempt).await?;
-    Ok((open_with(options, Some(plan.bootstrap_data)).await?, plan.peers))
+    let booted = open_with(options, Some(plan.bootstrap_data)).await?;
+    Ok(Opened { booted, known: plan.peers })
 }
 
-/// Like [`or_bootstrap`], but creates a log only from `bootstrap_data`.
+/// Opens the data directory, and begins a repair if its files are corrupt. Unlike
+/// [`or_bootstrap`], this creates a log only from `bootstrap_data`.
 pub(crate) async fn or_repair(
     config: &Config,
     options: &Options,
     client: &Client,
     bootstrap_data: Option<BootstrapData>,
-) -> Result<(Booted, Vec<Member>), StartError> {
+) -> Result<Opened, StartError> {
     match open_with(options, bootstrap_data).await {
+        Ok(booted) => Ok(Opened { booted, known: Vec::new() }),
         Err(StartError::Boot(error)) => {
-            let peers = repair::begin(config, options, client, error).await?;
-            Ok((open_with(options, None).await?, peers))
+            let known = repair::begin(config, options, client, error).await?;
+            let booted = open_with(options, None).await?;
+            Ok(Opened { booted, known })
         }
-        opened => Ok((opened?, Vec::new())),
+        Err(error) => Err(error),
     }
 }
 
+/// Opens the data directory on a blocking thread.
 async fn open_with(
     options: &Options,
     bootstrap_data: Option<BootstrapData>,
@@ -84,7 +99,7 @@ fn open_with_retry(
     bootstrap_data: Option<&BootstrapData>,
 ) -> Result<Booted, BootError> {
     let deadline = Instant::now() + LOCK_TIMEOUT;
-    let mut warned = false;
+    let mut has_warned = false;
     loop {
         let open = || boot::open(options, bootstrap_data);
         let has_room = options.store.total_bytes >= HUGE_PAGES_STORE_BYTES_MIN;
@@ -93,8 +108,8 @@ fn open_with_retry(
 
         match opened {
             Err(BootError::InUse { path }) if Instant::now() < deadline => {
-                if !warned {
-                    warned = true;
+                if !has_warned {
+                    has_warned = true;
                     tracing::warn!(path = %path.display(), "db file is flocked by another process");
                 }
                 std::thread::sleep(LOCK_BACKOFF);

@@ -11,7 +11,6 @@ use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use http::StatusCode;
 use joining::{Occupant, Presence};
-use membership::Member;
 use peers::client::{Call, Client};
 use runtime::boot::{Booted, Found};
 use runtime::hello::PRESENCE_PATH;
@@ -19,11 +18,13 @@ use types::{ClusterId, NodeId};
 
 use crate::error::StartError;
 use crate::interim::{self, Reason};
-use crate::ports::{ClientPort, PeerPort};
+use crate::open::Opened;
+use crate::ports::Ports;
 
-/// A member that cannot reach its own URL starts this much later.
+/// Timeout for a request. A member that cannot reach its own URL starts this much later.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// For a URL that is not in the flags, where a copy is likely, and its original may be far away.
+/// Timeout for a URL that the flags do not advertise. The data is then probably a copy, and its
+/// original may be far away.
 const FOREIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A starting process that looks for another with its ID.
@@ -31,6 +32,8 @@ const FOREIGN_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Search {
     id: NodeId,
     cluster: ClusterId,
+    /// A random number by which the process recognises its own response. It is never 0, which is
+    /// the nonce of a process that does not search.
     nonce: u64,
 }
 
@@ -54,15 +57,19 @@ impl Search {
         let mut lists: FuturesUnordered<_> =
             peers.chunks(1).map(|url| client.get_members(url, TIMEOUT)).collect();
         while let Some(list) = lists.next().await {
-            let mut members =
-                list.into_iter().filter(|it| it.0 == self.cluster).flat_map(|it| it.1);
-            if let Some(own) = members.find(|it| it.id == self.id) {
+            // The URL may now belong to another cluster.
+            if let Ok((cluster, members)) = list
+                && cluster == self.cluster
+                && let Some(own) = members.into_iter().find(|member| member.id == self.id)
+            {
                 return own.peer_urls;
             }
         }
         Vec::new()
     }
 
+    /// Finds out which process responds with this member's ID at `urls`. An original at any of them
+    /// takes precedence.
     pub(crate) async fn occupant(
         self,
         config: &Config,
@@ -77,49 +84,61 @@ impl Search {
         let is_advertised = texts(&config.flags.initial_advertise_peer_urls).contains(&url);
         let timeout = if is_advertised { TIMEOUT } else { FOREIGN_TIMEOUT };
         let response = client.call(&url, Call::get(PRESENCE_PATH), timeout).await.ok()?;
+
+        // Go's etcd does not have this path. Its member list tells only whose URL this is.
         if response.status == StatusCode::NOT_FOUND {
-            // Go's etcd tells only whose URL this is.
             let (cluster, members) =
                 client.get_members(std::slice::from_ref(&url), timeout).await.ok()?;
-            let is_own = members.iter().any(|it| it.id == self.id && it.peer_urls.contains(&url));
+            let is_own = members
+                .iter()
+                .any(|member| member.id == self.id && member.peer_urls.contains(&url));
             return (cluster == self.cluster && is_own).then_some(Occupant::Original(url));
         }
+
         let Presence { id, nonce, .. } = serde_json::from_slice(&response.body).ok()?;
-        (id == self.id).then_some(if nonce == self.nonce {
-            Occupant::Own
+        if id != self.id {
+            None
+        } else if nonce == self.nonce {
+            Some(Occupant::Own)
         } else {
-            Occupant::Original(url)
-        })
+            Some(Occupant::Original(url))
+        }
     }
 }
 
-/// The check without `auto`. Never returns for a copy: if it exited or kept asking, it would take
-/// over when its original restarts.
+/// Checks that the data is not a copy, for a member without `auto`. Never returns for a copy: if the
+/// copy exited or kept checking, it would take over when its original restarts.
 pub(crate) async fn hold_back_copy(
     config: &Config,
     client: &Client,
-    (booted, known): &(Booted, Vec<Member>),
-    (peers, clients): (&[PeerPort], &[ClientPort]),
+    Opened { booted, known }: &Opened,
+    ports: Ports<'_>,
 ) -> Result<(), StartError> {
     let search = Search::new(booted);
-    let urls_of = |is_own| {
-        let members = booted.stored.logged.members.values().chain(known);
-        members.filter(move |it| (it.id == search.id) == is_own).flat_map(|it| it.peer_urls.clone())
-    };
-    let others: Vec<_> = urls_of(false).collect();
-    if others.is_empty() || booted.found == Found::Fresh {
+    let members = || booted.stored.logged.members.values().chain(known);
+
+    // A copy of a sole member has no peers to disturb, and new data is no copy.
+    let others = members().filter(|member| member.id != search.id);
+    let other_urls: Vec<_> = others.flat_map(|member| member.peer_urls.clone()).collect();
+    if other_urls.is_empty() || booted.found == Found::Fresh {
         return Ok(());
     }
-    let _peers = interim::serve_peers(peers, move || search.presence(), |_| None)?;
-    let (current, listens_at) =
-        (search.urls_known_at(client, &others).await, texts(&config.flags.listen_peer_urls));
+
+    // Look for the original at this member's URLs, as the data and the peers know them. The URLs at
+    // which this process listens are skipped.
+    let _peers = interim::serve_peers(ports.peers, move || search.presence(), |_| None)?;
+    let registered = search.urls_known_at(client, &other_urls).await;
+    let listens_at = texts(&config.flags.listen_peer_urls);
+    let own = members().filter(|member| member.id == search.id);
+    let stored = own.flat_map(|member| member.peer_urls.clone());
     let urls: BTreeSet<_> =
-        urls_of(true).chain(current).filter(|url| !listens_at.contains(url)).collect();
+        stored.chain(registered).filter(|url| !listens_at.contains(url)).collect();
     let Occupant::Original(url) = search.occupant(config, client, urls).await else {
         return Ok(());
     };
+
     let reason = Reason::new();
-    let _probes = interim::serve_clients(clients, &reason, None)?;
+    let _probes = interim::serve_clients(ports.clients, &reason, None)?;
     reason.set(&joining::copy_reason(
         &url,
         "restart it with --force-new-cluster, or use `etcdutl recover`",

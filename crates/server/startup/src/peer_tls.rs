@@ -23,38 +23,47 @@ pub(crate) fn read_ahead(io: BoxedIo) -> BufReader<BoxedIo> {
     BufReader::with_capacity(READ_AHEAD_BYTES, io)
 }
 
+/// The handshake of a peer listener with TLS.
 pub(crate) struct PeerTls {
     pub(crate) acceptor: Acceptor,
+    /// Whether a peer must connect from a host in its certificate.
     pub(crate) checks_addresses: bool,
 }
 
 impl Handshake for PeerTls {
     fn accept(&self, io: BoxedIo, remote: Option<SocketAddr>) -> BoxFuture<'_, Option<BoxedIo>> {
-        let (io, remote) = (read_ahead(io), remote.map(gonet::canonical));
+        let io = read_ahead(io);
+        let remote = remote.map(gonet::canonical);
         Box::pin(async move {
             let accepted = handshake(Side::Peer, &self.acceptor, io, remote, TIMEOUT).await?;
+
+            // A peer on a unix socket has no address to check.
             let (addresses, names) = accepted.client_hosts();
-            if let Some(address) = remote.map(|remote| remote.ip().to_canonical())
-                && self.checks_addresses
-                && !(addresses.is_empty() && names.is_empty())
-                && !addresses.contains(&address)
-                && tokio::time::timeout(TIMEOUT, has_name(address, &names)).await != Ok(true)
+            if self.checks_addresses
+                && let Some(address) = remote.map(|remote| remote.ip().to_canonical())
+                && !covers(&addresses, &names, address).await
             {
                 let error = format!(
                     "{}; behind NAT, use --peer-skip-client-san-verification",
                     mismatch(address, &addresses, &names)
                 );
-                log_rejected(
-                    Side::Peer,
-                    remote,
-                    accepted.stream.get_ref().1.server_name().unwrap_or_default(),
-                    &error,
-                );
+                let (_, session) = accepted.stream.get_ref();
+                log_rejected(Side::Peer, remote, session.server_name().unwrap_or_default(), &error);
                 return None;
             }
+
             Some(Box::new(self.acceptor.until_revoked(accepted)) as BoxedIo)
         })
     }
+}
+
+/// Whether a certificate with these IP addresses and host names may be used from `address`.
+async fn covers(addresses: &[IpAddr], names: &[String], address: IpAddr) -> bool {
+    let is_unrestricted = addresses.is_empty() && names.is_empty();
+    if is_unrestricted || addresses.contains(&address) {
+        return true;
+    }
+    tokio::time::timeout(TIMEOUT, has_name(address, names)).await == Ok(true)
 }
 
 /// Says that a certificate does not cover the address of a peer, with the message of Go's etcd.
@@ -69,12 +78,15 @@ fn mismatch(address: IpAddr, addresses: &[IpAddr], names: &[String]) -> String {
 /// Whether one of the names resolves to the address, or the address to one of the names. All
 /// queries run concurrently, so that one without a response does not use up the time of the others.
 async fn has_name(address: IpAddr, names: &[String]) -> bool {
-    let exact: Vec<String> = names.iter().filter(|it| !it.starts_with('*')).cloned().collect();
+    // A wildcard cannot be resolved, so it can only match the result of the reverse query.
+    let exact: Vec<String> = names.iter().filter(|name| !name.starts_with('*')).cloned().collect();
     let fits = |found: &String| {
-        let below = |name: &String| name.strip_prefix('*').is_some_and(|end| found.ends_with(end));
-        names.iter().any(|name| name == found || below(name))
+        names.iter().any(|name| {
+            name == found || name.strip_prefix('*').is_some_and(|suffix| found.ends_with(suffix))
+        })
     };
     let reverse = async { !names.is_empty() && gonet::names_of(address).await.iter().any(fits) };
+
     tokio::select! {
         true = gonet::leads_to(&exact, address) => true,
         true = reverse => true,

@@ -10,6 +10,7 @@ use crate::listeners::Bound;
 pub(crate) struct ChosenPorts(Vec<(EndpointUrl, u16)>);
 
 impl ChosenPorts {
+    /// Remembers the port of a listener, if its URL has port 0.
     pub(crate) fn record(&mut self, url: &EndpointUrl, bound: &Bound) {
         if url.has_port_zero()
             && let Bound::Tcp(listener) = bound
@@ -40,10 +41,12 @@ impl ChosenPorts {
         if self.0.is_empty() || !advertised.iter().any(EndpointUrl::has_port_zero) {
             return;
         }
-        self.assign(advertised);
+
         // Each start has another port, which the member must announce.
+        self.assign(advertised);
         config.has_own_peer_urls = true;
-        // The bootstrap reports an invalid list, if it needs one.
+
+        // An invalid list is left as it is. The bootstrap reports it, if it needs the list.
         let Ok(mut cluster) = parse_initial_cluster(&config.flags.initial_cluster) else { return };
         if let Some((_, urls)) = cluster.iter_mut().find(|(name, _)| *name == config.flags.name) {
             self.assign(urls);

@@ -47,6 +47,7 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
     if config.dns.is_some() {
         tracing::warn!("a v2 proxy does not serve --listen-dns; give that flag to the members");
     }
+
     let dialer = Arc::new(Dialer::new(&config.proxy.tls)?);
     let has_peer_tls =
         config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
@@ -65,7 +66,8 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
         peers: if has_peer_tls { Arc::new(Dialer::to_peers(config)?) } else { dialer },
     })
     .await;
-    let room = Shared {
+
+    let limits = ConnectionLimits {
         connections: Arc::new(Semaphore::new(clients_max)),
         slots: clients::slots(clients_max),
     };
@@ -80,16 +82,19 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
         }
         let listener = Listener::new(bound)
             .map_err(|source| StartError::System { operation: "serve clients", source })?;
-        accepting.spawn(accept(listener, protocol, proxy.clone(), room.clone(), stopped.clone()));
+        accepting.spawn(accept(listener, protocol, proxy.clone(), limits.clone(), stopped.clone()));
     }
+
     for url in &config.flags.listen_client_urls {
         tracing::info!(host = url.as_str(), "proxy started listening on client requests");
     }
     notify_ready();
+
+    // Each listener's task ends after the last of its connections.
     let signal = shutdown::requested().await;
     stop.send_replace(true);
     while accepting.join_next().await.is_some() {}
-    Ok(Exit::Signal(signal as i32))
+    Ok(Exit::by_signal(signal))
 }
 
 /// Returns the peer URLs from which the proxy can request the member list.
@@ -105,6 +110,7 @@ async fn peer_urls(config: &Config, file: &ClusterFile) -> Result<Vec<String>, S
         tracing::info!(?peer_urls, cluster_file = %path, "proxy using peer URLs from cluster file");
         return Ok(peer_urls);
     }
+
     let cluster = match (&config.v2_bootstrap, &config.srv_bootstrap) {
         (Some(service), _) => bootstrap::v2::find_cluster(service).await?,
         (None, Some(records)) => bootstrap::srv::find_cluster(records, None).await?,
@@ -116,14 +122,15 @@ async fn peer_urls(config: &Config, file: &ClusterFile) -> Result<Vec<String>, S
     if peer_urls.is_empty() {
         return Err(BootstrapError::Unset.into());
     }
+
     peer_urls.sort();
     tracing::info!(?peer_urls, "proxy using peer URLs");
     Ok(peer_urls)
 }
 
-/// State shared by all listeners of the proxy.
+/// The limits for all connections and for idle ones, which the listeners of the proxy share.
 #[derive(Clone)]
-struct Shared {
+struct ConnectionLimits {
     connections: Arc<Semaphore>,
     slots: Arc<ConnectionSlots>,
 }
@@ -134,25 +141,29 @@ async fn accept(
     listener: Listener,
     protocol: ListenerProtocol,
     proxy: Proxy,
-    room: Shared,
+    limits: ConnectionLimits,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let handshake = Limits::default().start_timeout;
+    let handshake_timeout = Limits::default().start_timeout;
     let mut served = JoinSet::new();
     loop {
         let next = async {
-            let permit = Arc::clone(&room.connections).acquire_owned().await;
+            let permit = Arc::clone(&limits.connections).acquire_owned().await;
             (permit, listener.accept().await)
         };
         tokio::select! {
             (permit, accepted) = next => match accepted {
                 Ok(socket) => {
-                    let front = Box::new(ProxyFrontend(proxy.clone()));
-                    let (slot, stopped) = (room.slots.take(), stopped.clone());
-                    let serving = Connection { has_data: false, front, handshake, slot, stopped };
+                    let connection = Connection {
+                        frontend: Box::new(ProxyFrontend(proxy.clone())),
+                        handshake_timeout,
+                        slot: limits.slots.take(),
+                        has_data: false,
+                        stopped: stopped.clone(),
+                    };
                     let protocol = protocol.clone();
                     served.spawn(async move {
-                        serving.over(socket, protocol).await;
+                        connection.serve(socket, protocol).await;
                         drop(permit);
                     });
                 }
@@ -165,6 +176,7 @@ async fn accept(
             () = clients::stop_requested(&mut stopped) => break,
         }
     }
+
     while served.join_next().await.is_some() {}
 }
 

@@ -14,7 +14,7 @@ use runtime::Handle;
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 const VERSION_INTERVAL: Duration = Duration::from_millis(2);
 /// Delay before the last startup line, so that the cluster version is logged first.
-const LAST_LINE_PAUSE: Duration = Duration::from_millis(20);
+const LAST_LINE_DELAY: Duration = Duration::from_millis(20);
 
 /// Waits briefly for a new cluster's version to be set. Setting it uses up a v2 index, which would
 /// otherwise leave a gap between the first client writes.
@@ -26,6 +26,7 @@ pub(crate) async fn wait_for_cluster_version(handle: &Handle) {
     }
 }
 
+/// Reports in the log and to the supervisor that the server is ready.
 pub(crate) fn announce(config: &Config) {
     log_ready(config);
     tokio::spawn(log_endpoints(config::url::join(&config.flags.advertise_client_urls)));
@@ -49,10 +50,13 @@ fn log_ready(config: &Config) {
             );
         }
     }
+
+    // Name the first URL of the most specific flag. A browser cannot open a unix socket.
     let urls = [&config.flags.listen_console_urls, &config.flags.listen_client_http_urls];
-    let urls = urls.into_iter().flatten().chain(&config.flags.advertise_client_urls);
-    if let Some(url) =
-        urls.take(1).find(|url| config.flags.enable_console && !url.scheme().is_unix())
+    let mut urls = urls.into_iter().flatten().chain(&config.flags.advertise_client_urls);
+    if config.flags.enable_console
+        && let Some(url) = urls.next()
+        && !url.scheme().is_unix()
     {
         tracing::info!("the console is at {url}/console");
     }
@@ -60,7 +64,7 @@ fn log_ready(config: &Config) {
 
 /// Ends the startup log with a line that can be copied into a shell.
 async fn log_endpoints(endpoints: String) {
-    tokio::time::sleep(LAST_LINE_PAUSE).await;
+    tokio::time::sleep(LAST_LINE_DELAY).await;
     tracing::info!("clients can connect: etcdctl --endpoints={endpoints}");
 }
 

@@ -37,8 +37,14 @@ struct Files {
     changed: watch::Sender<()>,
 }
 
-/// Inode, length and time of the last change of a file; zeros if it is missing.
-type Stamp = (u64, u64, i64, i64);
+/// The metadata that differs after a file is changed or replaced; all zeros if the file is missing.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Stamp {
+    inode: u64,
+    length: u64,
+    changed_seconds: i64,
+    changed_nanoseconds: i64,
+}
 
 impl Files {
     fn stamps(&self) -> MutexGuard<'_, BTreeMap<PathBuf, Option<Stamp>>> {
@@ -52,12 +58,19 @@ impl Files {
 /// Why a start would refuse them.
 pub fn check_files(config: &Config) -> Result<(), StartError> {
     let Security { clients, peers, to_peers, self_signed, .. } = &config.security;
-    let is_given =
-        |it: &&ServerSettings| !self_signed.iter().any(|made| it.cert.starts_with(&made.directory));
-    clients.iter().chain(peers).filter(is_given).try_for_each(|it| tls::server(it).map(drop))?;
+
+    // Self-signed certificates are skipped, because only a start creates them.
+    for settings in clients.iter().chain(peers) {
+        let is_self_signed =
+            self_signed.iter().any(|made| settings.cert.starts_with(&made.directory));
+        if !is_self_signed {
+            tls::server(settings)?;
+        }
+    }
     if !to_peers.skip_verify {
         tls::client(to_peers, Alpn::Http1)?;
     }
+
     crate::secrets::Secrets::read(config)?;
     if let Some(archive) = &config.archive {
         // This reads the AWS settings, and sends no request.
@@ -66,7 +79,7 @@ pub fn check_files(config: &Config) -> Result<(), StartError> {
     crate::api_options::token_keys(&config.tokens).map(drop)
 }
 
-/// Makes the self-signed certificates.
+/// Creates the self-signed certificates.
 pub(crate) fn prepare(security: &Security) -> Result<(), TlsError> {
     for SelfSigned { directory, hosts, years } in &security.self_signed {
         tls::self_signed(directory, hosts, *years)?;
@@ -81,9 +94,17 @@ async fn watch_expiry(mut changed: watch::Receiver<()>) {
         drop(tokio::time::timeout(EXPIRY_INTERVAL, changed.changed()).await);
         // Give changed files time to be reloaded.
         tokio::time::sleep(INTERVAL).await;
+
+        // Warn once for each number of days that a file has left.
         for (file, days) in days_left().filter(|(_, days)| *days <= WARN_DAYS) {
-            if warned.insert(file.clone(), days.floor()) != Some(days.floor()) {
-                tracing::warn!(file, days_left = %days.floor(), "a certificate expires soon or has expired; replace the file");
+            let days_left = days.floor();
+            let last_warned = warned.insert(file.clone(), days_left);
+            if last_warned != Some(days_left) {
+                tracing::warn!(
+                    file,
+                    %days_left,
+                    "a certificate expires soon or has expired; replace the file"
+                );
             }
         }
     }
@@ -106,9 +127,10 @@ pub(crate) fn add_metrics(families: &mut Families) {
 /// Returns the days until each certificate file in use expires; negative if it has.
 fn days_left() -> impl Iterator<Item = (String, f64)> {
     tls::certificate_expiries().into_iter().map(|(path, end)| {
-        let left = end.at.duration_since(SystemTime::now());
-        let seconds =
-            left.map_or_else(|past| -past.duration().as_secs_f64(), |it| it.as_secs_f64());
+        let seconds = match end.at.duration_since(SystemTime::now()) {
+            Ok(left) => left.as_secs_f64(),
+            Err(past) => -past.duration().as_secs_f64(),
+        };
         (path.display().to_string(), seconds / DAY_SECONDS)
     })
 }
@@ -131,7 +153,12 @@ pub(crate) fn follow<'a, T: Send + Sync + 'static>(
     watched: Watched<T>,
     renew: impl Fn(Arc<T>) + Send + Sync + 'static,
 ) {
-    let refresh = Arc::new(move || watched.refresh().then(|| renew(watched.value())));
+    let refresh = Arc::new(move || {
+        let has_changed = watched.refresh();
+        if has_changed {
+            renew(watched.value());
+        }
+    });
     on_change(paths, move || {
         let refresh = Arc::clone(&refresh);
         tokio::task::spawn_blocking(move || refresh())
@@ -145,9 +172,14 @@ pub(crate) fn on_change<'a, F: Future + Send>(
 ) {
     let mut changed = FILES.changed.subscribe();
     let mut stamps = FILES.stamps();
+
+    // The first files also start the warnings about expiry.
     if stamps.is_empty() {
         tokio::spawn(watch_expiry(changed.clone()));
     }
+
+    // Without a stamp, the first check counts as a change. So a change since the caller has read
+    // the files is not missed.
     stamps.extend(paths.map(|path| (path.clone(), None)));
     tokio::spawn(async move {
         while changed.changed().await.is_ok() {
@@ -156,13 +188,16 @@ pub(crate) fn on_change<'a, F: Future + Send>(
     });
 }
 
+/// Checks all files at each interval, and notifies all subscribers if any file has changed.
 fn watch_files() {
     loop {
         std::thread::sleep(INTERVAL);
+
         let mut has_changed = false;
         for (path, known) in &mut *FILES.stamps() {
-            let stamp = stamp(path);
-            has_changed |= known.replace(stamp) != Some(stamp);
+            let current = Some(stamp(path));
+            has_changed |= *known != current;
+            *known = current;
         }
         if has_changed {
             FILES.changed.send_replace(());
@@ -171,6 +206,11 @@ fn watch_files() {
 }
 
 fn stamp(path: &Path) -> Stamp {
-    let data = std::fs::metadata(path);
-    data.map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec())).unwrap_or_default()
+    let Ok(metadata) = std::fs::metadata(path) else { return Stamp::default() };
+    Stamp {
+        inode: metadata.ino(),
+        length: metadata.len(),
+        changed_seconds: metadata.ctime(),
+        changed_nanoseconds: metadata.ctime_nsec(),
+    }
 }

@@ -27,16 +27,17 @@ pub(crate) async fn begin(
     client: &Client,
     error: BootError,
 ) -> Result<Vec<Member>, StartError> {
-    let examine = || Damaged::examine(options, &error);
-    let Some(damaged) = config.repairs_itself().then(examine).flatten() else {
-        return Err(error.into());
-    };
-    let (local, error) = (damaged.identity.node_id, with_causes(&error));
-    let flags = config.flags.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
+    let damaged = if config.repairs_itself() { Damaged::examine(options, &error) } else { None };
+    let Some(damaged) = damaged else { return Err(error.into()) };
+    let local = damaged.identity.node_id;
+    let error = with_causes(&error);
+
+    // The corrupt files may not yield the members, so those of `--initial-cluster` are asked too.
     let mut urls = peer_urls(&damaged.members, local);
-    urls.extend(
-        flags.filter(|(name, _)| *name != config.flags.name).map(|(_, url)| url.to_owned()),
-    );
+    let listed = config.flags.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
+    let others = listed.filter(|(name, _)| *name != config.flags.name);
+    urls.extend(others.map(|(_, url)| url.to_owned()));
+
     let deadline = Instant::now() + START_TIMEOUT;
     while !urls.is_empty() && Instant::now() < deadline {
         let peers = ask(client, &urls, local, damaged.identity.cluster_id).await;
@@ -57,15 +58,18 @@ pub(crate) async fn begin(
 /// repair.
 pub(crate) async fn wanted(handle: &Handle) {
     handle.damage_found().await;
+
     let mut has_warned = false;
     loop {
         let local = handle.local();
         let urls = peer_urls(handle.membership().members.values(), local);
-        if ask(&handle.transport().client(), &urls, local, handle.cluster_id()).await.have_quorum()
-        {
+        let peers = ask(&handle.transport().client(), &urls, local, handle.cluster_id()).await;
+        if peers.have_quorum() {
             return;
         }
-        if !std::mem::replace(&mut has_warned, true) {
+
+        if !has_warned {
+            has_warned = true;
             tracing::warn!(
                 "the repair waits until the other members have a quorum of their own; if there \
                 are none, save the data before this member stops"
@@ -76,7 +80,8 @@ pub(crate) async fn wanted(handle: &Handle) {
 }
 
 fn peer_urls<'a>(members: impl IntoIterator<Item = &'a Member>, local: NodeId) -> Vec<String> {
-    members.into_iter().filter(|it| it.id != local).flat_map(|it| it.peer_urls.clone()).collect()
+    let others = members.into_iter().filter(|member| member.id != local);
+    others.flat_map(|member| member.peer_urls.clone()).collect()
 }
 
 /// Gets the members from one of `urls`, and finds out which of them are running.
@@ -93,6 +98,7 @@ async fn ask(client: &Client, urls: &[String], local: NodeId, cluster: ClusterId
         }
         Vec::new()
     };
+
     let mut peers = Peers { members: members_at(urls).await, ..Peers::default() };
     for member in peers.members.iter().filter(|member| member.id != local) {
         if !members_at(&member.peer_urls).await.is_empty() {

@@ -26,7 +26,8 @@ use crate::clients::Clients;
 use crate::dial::Dialer;
 use crate::error::StartError;
 use crate::member_options::{limits_of, options_of, tuning_of};
-use crate::ports::{ClientPort, PeerPort};
+use crate::open::Opened;
+use crate::ports::Ports;
 use crate::secrets::Secrets;
 use crate::serving::{Serving, V2Default, router_of};
 use crate::{
@@ -41,7 +42,7 @@ const HAND_OVER_AFTER: Duration = Duration::from_millis(500);
 const ADVANCE_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest time for which the connections to peers are checked before the election clock is
 /// advanced.
-const ADVANCE_LIMIT: Duration = Duration::from_secs(5);
+const ADVANCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const REPAIR: Exit = Exit::Restart("restarting to repair corrupt files");
 
@@ -59,6 +60,12 @@ pub enum Exit {
     Restart(&'static str),
 }
 
+impl Exit {
+    pub(crate) fn by_signal(signal: Signal) -> Self {
+        Self::Signal(signal as i32)
+    }
+}
+
 /// Runs the server until it ends: as a member or a proxy, depending on the data directory and the
 /// flags. A member records its requests in `audit`.
 ///
@@ -69,14 +76,17 @@ pub fn run(
     owner: Option<DataOwner>,
     audit: Option<Arc<dyn Audit>>,
 ) -> Result<Exit, StartError> {
+    // Fit the process to the memory, cores and file descriptors that it may use.
     let wanted_cores = usize::try_from(config.flags.cores).unwrap_or(usize::MAX);
     let memory = crate::memory::Memory::of(&config);
     memory.guard();
     let cores = platform::choose_cores(wanted_cores, memory.limit_bytes);
     tracing::info!(cores = cores.count, source = cores.source, "sized the thread pools");
     descriptors::prepare(&config);
+
+    // A member serves clients and peers on its executor, and uses this runtime only for infrequent
+    // work. A proxy has no executor, and serves its clients here.
     let is_proxy = proxy_mode::is_wanted(&config, owner);
-    // A member serves clients and peers on its executor; this runtime handles only infrequent work.
     let mut builder =
         if is_proxy { Builder::new_multi_thread() } else { Builder::new_current_thread() };
     let runtime = builder
@@ -85,6 +95,7 @@ pub fn run(
         .enable_all()
         .build()
         .map_err(|source| StartError::System { operation: "start runtime", source })?;
+
     let exit = runtime.block_on(async move {
         renewal::prepare(&config.security)?;
         if is_proxy {
@@ -97,13 +108,17 @@ pub fn run(
     exit
 }
 
+/// Runs a member, from binding its ports to its shutdown.
 async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, StartError> {
     let api_options = api::Options { audit, ..api_options::load(&config)? };
     let failed = |source| StartError::System { operation: "start tracing", source };
     let exporter = config.tracing.as_ref().map(Exporter::start).transpose().map_err(failed)?;
+
+    // Binding replaces port 0 in `config`, so it precedes everything that reads the URLs.
     let peers = ports::for_peers(&mut config)?;
     let clients = ports::for_clients(&mut config)?;
     let dns = dns_port::open(&config)?;
+
     let mut options = options_of(&config)?;
     let Secrets { root_password, join_key, .. } = Secrets::read(&config)?;
     let network = network_of(&config, &options, peers.len())?;
@@ -111,11 +126,13 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     let automatic = (config.flags.initial_cluster_state == ClusterState::Auto)
         .then(|| Automatic::new(&config, &options, client.clone(), join_key))
         .transpose()?;
+
+    // Open the data directory. This may wait for other members for any length of time.
     let mut signal = pin!(shutdown::requested());
-    let ports = (&*peers, &*clients);
+    let ports = Ports { peers: &peers, clients: &clients };
     let opened =
         open_checked(&config, &mut options, &client, automatic.as_ref(), ports, &mut signal).await;
-    let (booted, initial_members) = match opened {
+    let Opened { booted, known: initial_members } = match opened {
         Err(StartError::Bootstrap(error)) if bootstrap::v2::falls_back(&config, &error) => {
             drop((peers, dns));
             return proxy_mode::serve(&config, clients).await;
@@ -124,82 +141,105 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
         Ok(ControlFlow::Break(exit)) => return Ok(exit),
         Ok(ControlFlow::Continue(opened)) => opened,
     };
+
+    // Start the member. Peers are served at once, because it needs a quorum to become ready.
     let v2_default = V2Default { flag: config.flags.enable_v2, found: booted.found };
     let node = start_node(&config, options, network, booted, initial_members.clone())?;
     let handle = node.handle().clone();
-    let ending = automatic.as_ref().map(|it| it.supervise(&node)).transpose()?;
+    let supervisor = automatic.as_ref().map(|automatic| automatic.supervise(&node)).transpose()?;
     peers.into_iter().try_for_each(|port| port.serve(handle.transport().clone()))?;
+
+    // Serve clients, until a signal, a repair, automatic membership or the member itself ends that.
     let audit = api_options.audit.clone();
     let api = Api::new(handle.clone(), api_options);
     let router = router_of(&config, &api, audit, exporter.as_ref(), dns.as_ref());
     let connections_max = descriptors::for_clients(&config);
     let served = Clients::new(handle.executor().clone(), limits_of(&config), connections_max);
-    let spare = automatic.as_ref().map(|_| ports::duplicate(&clients)).transpose()?;
+    let mut spare_ports = if automatic.is_some() { ports::duplicate(&clients)? } else { vec![] };
     let serving = async {
         let frontend =
             Serving { config: &config, api, router, v2_default, root_password, initial_members };
         let is_ready = frontend.open(&served, clients, dns.as_ref(), automatic.as_ref()).await?;
+        // Unless a repair may follow, one of the other branches below ends the server.
         if !(is_ready && config.repairs_itself()) {
             pending::<()>().await;
         }
         repair::wanted(&handle).await;
         Ok::<_, StartError>(REPAIR)
     };
-    let (exit, ending) = tokio::select! {
-        signal = &mut signal => (Some(Exit::Signal(signal as i32)), None),
+    let (chosen_exit, ending) = tokio::select! {
+        signal = &mut signal => (Some(Exit::by_signal(signal)), None),
         exit = serving => (Some(exit?), None),
-        Some(ending) = async { Some(ending?.await) } => (None, Some(ending)),
+        Some(ending) = async { Some(supervisor?.await) } => (None, Some(ending)),
         _ = handle.stopped() => (None, None),
     };
-    // A removed member keeps serving probes. On any other exit, the ports must refuse connections
-    // from now on.
-    let spare = spare.filter(|_| exit.is_none()).unwrap_or_default();
-    let exit = exit.unwrap_or(stop(&config, node, served, exporter).await);
+
+    // A removed member keeps serving probes on the spare ports. After a signal or before a repair,
+    // the ports must refuse connections from now on.
+    if chosen_exit.is_some() {
+        spare_ports.clear();
+    }
+    let own_exit = stop(&config, node, served, exporter).await;
+    let exit = chosen_exit.unwrap_or(own_exit);
     drop(dns);
+
+    // With automatic membership, the reason for the stop may decide how the next start goes.
     let was_member = v2_default.found == Found::Fresh || handle.leadership().leader.is_some();
-    let ending = ending.or((exit == Exit::Removed).then_some(Ending::Removed));
-    let ending = runtime::hello::divergence(&handle).or(ending);
-    let Some((automatic, ending)) = automatic.as_ref().zip(ending) else { return Ok(exit) };
+    let ending = final_ending(&handle, &exit, ending);
+    let (Some(automatic), Some(ending)) = (&automatic, ending) else { return Ok(exit) };
     tokio::select! {
         biased;
-        signal = signal => Ok(Exit::Signal(signal as i32)),
-        exit = automatic.conclude(ending, was_member, &spare) => exit,
+        signal = signal => Ok(Exit::by_signal(signal)),
+        exit = automatic.conclude(ending, was_member, &spare_ports) => exit,
     }
 }
 
-/// Opens the data directory, and checks that the member may start from it.
+/// Returns what automatic membership must act on after the member has stopped, if anything.
+/// `diagnosed` is what it has found itself while the member was running.
+fn final_ending(handle: &Handle, exit: &Exit, diagnosed: Option<Ending>) -> Option<Ending> {
+    let removal = (*exit == Exit::Removed).then_some(Ending::Removed);
+    runtime::hello::divergence(handle).or(diagnosed).or(removal)
+}
+
+/// Opens the data directory, and checks that the member may start from it. Returns `Break` if the
+/// process must end or restart instead.
 async fn open_checked(
     config: &Config,
     options: &mut Options,
     client: &Client,
     automatic: Option<&Automatic>,
-    ports: (&[PeerPort], &[ClientPort]),
+    ports: Ports<'_>,
     signal: impl Future<Output = Signal>,
-) -> Result<ControlFlow<Exit, (Booted, Vec<Member>)>, StartError> {
-    let Some(automatic) = automatic else {
-        let mut signal = pin!(signal);
-        let opened = if options.force_new_cluster {
-            // This may wait for the other members, so it must not delay a stop.
-            tokio::select! {
-                opened = force::open(config, options, client, ports) => opened?,
-                signal = &mut signal => return Ok(ControlFlow::Break(Exit::Signal(signal as i32))),
-            }
-        } else {
-            force::forget(options)?;
-            open::or_bootstrap(config, options, client).await?
-        };
+) -> Result<ControlFlow<Exit, Opened>, StartError> {
+    if let Some(automatic) = automatic {
         return tokio::select! {
-            biased;
-            checked = original::hold_back_copy(config, client, &opened, ports) => checked.map(|()| ControlFlow::Continue(opened)),
-            signal = signal => Ok(ControlFlow::Break(Exit::Signal(signal as i32))),
+            signal = signal => Ok(ControlFlow::Break(Exit::by_signal(signal))),
+            opened = automatic.open(options, ports) => opened,
         };
-    };
-    tokio::select! {
-        signal = signal => Ok(ControlFlow::Break(Exit::Signal(signal as i32))),
-        opened = automatic.open(options, ports.0, ports.1) => opened,
     }
+
+    let mut signal = pin!(signal);
+    let opened = if options.force_new_cluster {
+        // This may wait for the other members, so it must not delay a stop.
+        tokio::select! {
+            opened = force::open(config, options, client, ports) => opened?,
+            signal = &mut signal => return Ok(ControlFlow::Break(Exit::by_signal(signal))),
+        }
+    } else {
+        force::forget(options)?;
+        open::or_bootstrap(config, options, client).await?
+    };
+
+    // If the data is a copy of a running member's, only a signal ends this wait.
+    tokio::select! {
+        biased;
+        checked = original::hold_back_copy(config, client, &opened, ports) => checked?,
+        signal = signal => return Ok(ControlFlow::Break(Exit::by_signal(signal))),
+    }
+    Ok(ControlFlow::Continue(opened))
 }
 
+/// Returns the settings for connections to and from peers. The peer `ports` share one limit.
 fn network_of(config: &Config, options: &Options, ports: usize) -> Result<Network, StartError> {
     let read_timeout = config.flags.raft_read_timeout.0;
     let write_timeout = config.flags.raft_write_timeout.0;
@@ -213,6 +253,7 @@ fn network_of(config: &Config, options: &Options, ports: usize) -> Result<Networ
     })
 }
 
+/// Starts the member's steps, and the background tasks that accompany it.
 fn start_node(
     config: &Config,
     options: Options,
@@ -220,7 +261,7 @@ fn start_node(
     booted: Booted,
     peers: Vec<Member>,
 ) -> Result<Node, StartError> {
-    let known = booted.machine.membership().members.len().max(peers.len());
+    let member_count = booted.machine.membership().members.len().max(peers.len());
     let node = Node::start(Start {
         options,
         v2_enabled: config.flags.enable_v2.unwrap_or(!booted.found.is_adopted()),
@@ -235,10 +276,11 @@ fn start_node(
         runtime: tokio::runtime::Handle::current(),
     });
     let node = node.map_err(|source| StartError::System { operation: "start threads", source })?;
+
     let handle = node.handle();
     handle.list_certificates_with(certificates::lister(&config.security));
     tokio::spawn(crate::memory::follow_limit(handle.clone(), config.clone()));
-    tokio::spawn(advance_ticks(handle.clone(), known));
+    tokio::spawn(advance_ticks(handle.clone(), member_count));
     tokio::spawn(waiting::log_until_leader(handle.clone(), peers));
     tokio::spawn(address::announce_if_changed(handle.clone(), config.clone()));
     Ok(node)
@@ -246,37 +288,43 @@ fn start_node(
 
 /// Lets requests finish, and stops the member. Returns the exit that follows from its own state.
 async fn stop(config: &Config, node: Node, served: Clients, exporter: Option<Exporter>) -> Exit {
+    // Streams never end by themselves, and would keep their connections open.
     let handle = node.handle().clone();
     handle.close_streams();
+
+    // If clients are slow to finish, the leadership is transferred without waiting for them.
     let mut stopping = pin!(served.stop(handle.options().timing.request_timeout()));
-    if tokio::time::timeout(HAND_OVER_AFTER, &mut stopping).await.is_err() {
+    let in_time = tokio::time::timeout(HAND_OVER_AFTER, &mut stopping).await;
+    if in_time.is_err() {
         node.hand_over().await;
         stopping.await;
     }
+
     let reason = node.stop().await;
     if let Some(exporter) = exporter {
         exporter.stop().await;
     }
+
     match reason {
         StopReason::Removed => Exit::Removed,
         StopReason::FatalError(_) if config.repairs_itself() && handle.is_database_damaged() => {
             REPAIR
         }
         StopReason::FatalError(text) => Exit::FatalError(text),
-        StopReason::Requested => Exit::Signal(Signal::SIGTERM as i32),
+        StopReason::Requested => Exit::by_signal(Signal::SIGTERM),
     }
 }
 
-/// Once peers are connected, shortens the first election timeout to two ticks
-/// (internals/peer-protocol.md).
-/// If there were a leader, it would already have sent a heartbeat. The only member of a cluster
-/// does not wait for peers at all.
+/// Once at least two peers are connected, shortens the first election timeout to two ticks
+/// (internals/peer-protocol.md). If there were a leader, it would send a heartbeat in that time. The
+/// only member of a cluster does not wait for an election timeout at all.
 async fn advance_ticks(handle: Handle, members: usize) {
     let ticks = handle.options().timing.election_ticks;
     if members == 1 || !handle.options().tick_advance {
         return;
     }
-    let deadline = tokio::time::Instant::now() + ADVANCE_LIMIT;
+
+    let deadline = tokio::time::Instant::now() + ADVANCE_TIMEOUT;
     while tokio::time::Instant::now() < deadline {
         if handle.leader().is_some() {
             return;

@@ -23,15 +23,15 @@ impl Secrets {
         let path = automatic.secret_file.clone();
         let token = flags.initial_cluster_token.clone();
         let join_key = Watched::new(path.iter().cloned().collect(), move || {
-            read("join-secret-file", &path, |text| secret::line(text, JOIN_SECRET_BYTES))
-                .map(|secret| JoinKey::new(&token, &secret.unwrap_or_default()))
+            let parse = |text: &str| secret::line(text, JOIN_SECRET_BYTES);
+            let secret = read("join-secret-file", &path, parse);
+            secret.map(|secret| JoinKey::new(&token, &secret.unwrap_or_default()))
         })?;
-        Ok(Self {
-            root_password: read("root-password-file", &flags.root_password_file, secret::password)?,
-            join_key,
-            archive_keys: read("archive-identity-file", &automatic.identity_file, str::parse)?
-                .unwrap_or_default(),
-        })
+
+        let root_password =
+            read("root-password-file", &flags.root_password_file, secret::password)?;
+        let archive_keys = read("archive-identity-file", &automatic.identity_file, str::parse)?;
+        Ok(Self { root_password, join_key, archive_keys: archive_keys.unwrap_or_default() })
     }
 }
 
@@ -45,6 +45,7 @@ pub(crate) fn follow_join_key(config: &Config, watched: Watched<JoinKey>) -> Joi
     key
 }
 
+/// Reads and parses the file that `flag` names. Returns `None` if the flag is not set.
 fn read<T>(
     flag: &'static str,
     path: &Option<PathBuf>,

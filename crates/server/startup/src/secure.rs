@@ -74,9 +74,9 @@ impl Client {
 /// An accepted client connection, with everything needed to serve it.
 pub(crate) struct Connection {
     /// Boxed, so that the TLS handshake is compiled once for all kinds of listeners.
-    pub(crate) front: Box<dyn Frontend>,
+    pub(crate) frontend: Box<dyn Frontend>,
     /// Timeout for a TLS handshake, counted from the first byte that the client sends.
-    pub(crate) handshake: Duration,
+    pub(crate) handshake_timeout: Duration,
     pub(crate) slot: ConnectionSlot,
     /// Whether data is known to have arrived. Many such connections are released together when the
     /// member becomes ready, and must not be closed as idle before they are read.
@@ -85,7 +85,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn over(self, socket: Socket, protocol: ListenerProtocol) {
+    /// Serves the connection until it ends.
+    pub(crate) async fn serve(self, socket: Socket, protocol: ListenerProtocol) {
         match socket {
             Socket::Tcp(stream) => {
                 let ready = clients::set_socket_options(&stream);
@@ -109,16 +110,23 @@ impl Connection {
             ListenerProtocol::Tls(acceptor) => (Some(acceptor), true),
             ListenerProtocol::Either(acceptor) => (Some(acceptor), false),
         };
+
+        // A client counts as idle until its first byte, which also starts the timeout of a TLS
+        // handshake. A plain connection needs this wait only to be marked as busy.
         let mut first = [0];
-        let must_peek = acceptor.is_some() || self.has_data;
-        if must_peek && !self.has_begun(stream.peek(&mut first)).await {
-            return;
+        if acceptor.is_some() || self.has_data {
+            let has_begun = self.wait_for_data(stream.peek(&mut first)).await;
+            if !has_begun {
+                return;
+            }
         }
+
+        // The future of a handshake is large. It is boxed, so that plain connections stay small.
         match acceptor.filter(|_| is_certain || first[0] == TLS_HANDSHAKE) {
             Some(acceptor) => Box::pin(self.over_tls(stream, acceptor, remote)).await,
             None => {
                 let client = Client::plain(remote, self.slot);
-                self.front.serve(Box::new(stream), client, self.stopped).await;
+                self.frontend.serve(Box::new(stream), client, self.stopped).await;
             }
         }
     }
@@ -126,20 +134,21 @@ impl Connection {
     async fn over_unix(mut self, stream: UnixStream, protocol: ListenerProtocol) {
         match protocol {
             ListenerProtocol::Tls(acceptor) | ListenerProtocol::Either(acceptor) => {
-                if self.has_begun(stream.readable()).await {
+                let has_begun = self.wait_for_data(stream.readable()).await;
+                if has_begun {
                     Box::pin(self.over_tls(stream, acceptor, None)).await;
                 }
             }
             ListenerProtocol::Plain => {
                 let client = Client::plain(None, self.slot);
-                self.front.serve(Box::new(stream), client, self.stopped).await;
+                self.frontend.serve(Box::new(stream), client, self.stopped).await;
             }
         }
     }
 
     /// Waits until the client has sent its first data. Returns `false` if the connection must be
     /// closed instead.
-    async fn has_begun<T>(&mut self, sent: impl Future<Output = T>) -> bool {
+    async fn wait_for_data<T>(&mut self, sent: impl Future<Output = T>) -> bool {
         let has_begun = tokio::select! {
             _ = sent => true,
             () = self.slot.must_close(), if !self.has_data => false,
@@ -153,19 +162,27 @@ impl Connection {
     where
         S: Stream + 'static,
     {
-        let shaken = tokio::select! {
-            shaken = handshake(Side::Client, &acceptor, stream, remote, self.handshake) => shaken,
+        let timeout = self.handshake_timeout;
+        let accepted = tokio::select! {
+            accepted = handshake(Side::Client, &acceptor, stream, remote, timeout) => accepted,
             _ = self.stopped.wait_for(|stop| *stop) => return,
         };
-        let Some(accepted) = shaken else { return };
-        let proved = |names| Security::Proved(ClientNames(names));
-        let security = accepted.names.clone().map_or(Security::Encrypted, proved);
-        let speaks_http2 = accepted.stream.get_ref().1.alpn_protocol() == Some(b"h2");
+        let Some(accepted) = accepted else { return };
+
+        let security = match accepted.names.clone() {
+            Some(names) => Security::Proved(ClientNames(names)),
+            None => Security::Encrypted,
+        };
+        let (_, session) = accepted.stream.get_ref();
+        let speaks_http2 = session.alpn_protocol() == Some(b"h2");
         let client = Client { remote, security, speaks_http2, slot: self.slot };
-        let presented = accepted.stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+
+        // The expiry of the client's certificate is reported for as long as the connection lasts.
+        let presented = session.peer_certificates().and_then(<[_]>::first);
         let _registration = presented.and_then(|der| Registration::of(der));
+
         let stream: Box<dyn Stream> = Box::new(acceptor.until_revoked(accepted));
-        self.front.serve(stream, client, self.stopped).await;
+        self.frontend.serve(stream, client, self.stopped).await;
     }
 }
 
@@ -209,6 +226,7 @@ pub(crate) fn log_rejected(side: Side, remote: Option<SocketAddr>, server_name: 
         Side::Client => ("client", &OF_CLIENTS),
         Side::Peer => ("peer", &OF_PEERS),
     };
+
     let is_new = recent.admit_refusal(remote.map(|remote| remote.ip()), error);
     let remote_addr = remote.map_or_else(|| "@".to_owned(), |remote| remote.to_string());
     if is_new {

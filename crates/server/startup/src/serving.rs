@@ -25,7 +25,7 @@ use crate::ports::ClientPort;
 use crate::{dns_port, ready, renewal, waiting};
 
 /// Interval between attempts to enable auth or to reset root's password.
-const AUTH_PAUSE: Duration = Duration::from_secs(1);
+const AUTH_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The settings that decide whether the v2 API is served.
 #[derive(Clone, Copy, Debug)]
@@ -65,11 +65,13 @@ impl Serving<'_> {
         dns: Option<&dns::Server>,
         automatic: Option<&Automatic>,
     ) -> Result<bool, StartError> {
-        let (config, handle) = (self.config, self.api.handle());
+        let config = self.config;
+        let handle = self.api.handle();
         let system = |source| StartError::System { operation: "serve clients", source };
         let accept = |port: ClientPort, router| {
             clients.accept(port.bound, port.protocol, router).map_err(system)
         };
+
         handle.set_starting(automatic.is_some());
         if config.flags.enable_v2 == Some(true) {
             handle.exempt_v2_from_auth();
@@ -78,8 +80,10 @@ impl Serving<'_> {
             accept(port, self.router.for_listener(Scope::Metrics, false))?;
         }
 
+        // The other listeners learn from these channels why the member waits, and when it is ready.
         let starting = Waiting { reason: StartCheck::STARTING.to_owned(), members: Vec::new() };
-        let (waiting, opened) = (watch::Sender::new(starting), watch::Sender::new(None));
+        let waiting = watch::Sender::new(starting);
+        let opened = watch::Sender::new(None);
         let startup = Startup { waiting: waiting.subscribe(), opened: opened.subscribe() };
         let accept_all = |ports: &mut Vec<ClientPort>| {
             ports.drain(..).try_for_each(|port| {
@@ -89,11 +93,14 @@ impl Serving<'_> {
         };
 
         // With `auto`, clients are turned away instead of held, so that they choose another member.
-        let probes = automatic.map(|it| it.serve_probes_while(&ports, waiting.subscribe()));
-        let probes = probes.transpose()?;
-        if probes.is_none() {
-            accept_all(&mut ports)?;
-        }
+        let probes = match automatic {
+            Some(automatic) => Some(automatic.serve_probes_while(&ports, waiting.subscribe())?),
+            None => {
+                accept_all(&mut ports)?;
+                None
+            }
+        };
+
         let is_ready = tokio::select! {
             is_ready = self.prepare() => is_ready,
             () = waiting::follow(handle, &self.initial_members, &waiting) => false,
@@ -102,6 +109,7 @@ impl Serving<'_> {
             return Ok(false);
         }
 
+        // Release the held connections. With `auto`, the listeners now accept their first ones.
         drop(probes);
         if let Some(dns) = dns {
             dns.answer_from(handle);
@@ -111,6 +119,7 @@ impl Serving<'_> {
         if config.flags.enable_console {
             tokio::spawn(self.router.sampler());
         }
+
         handle.set_starting(false);
         ready::announce(config);
         Ok(true)
@@ -129,23 +138,30 @@ impl Serving<'_> {
         }
         if handle.has_open_v2().await {
             tracing::warn!(
-                "v3 auth is on, but --enable-v2=true opens the v2 keys to everybody; remove that flag, or set up v2 auth"
+                "v3 auth is on, but --enable-v2=true opens the v2 keys to everybody; remove that \
+                 flag, or set up v2 auth"
             );
         }
         true
     }
 
+    /// Enables auth with this password for root, unless auth is on. Retries until it is.
     async fn enable_auth(&self, password: &str) {
         let is_off = || self.api.handle().auth_revision().is_none();
         while is_off() {
-            if let Some(error) = self.api.enable_auth(password).await.err().filter(|_| is_off()) {
+            // A failure does not matter if another member has enabled auth meanwhile.
+            let enabled = self.api.enable_auth(password).await;
+            if let Err(error) = enabled
+                && is_off()
+            {
                 tracing::warn!(%error, "failed to enable auth with --root-password-file; retrying");
-                tokio::time::sleep(AUTH_PAUSE).await;
+                tokio::time::sleep(AUTH_BACKOFF).await;
             }
         }
     }
 
-    /// The member has just published itself through the log, so its stored hash is current.
+    /// Warns if root has another password, or replaces that with `--root-password-reset`. The member
+    /// has just published itself through the log, so its stored hash is current.
     async fn check_root_password(&self, password: &str) {
         loop {
             match self.api.is_root_password(password).await {
@@ -163,16 +179,18 @@ impl Serving<'_> {
                     return;
                 }
             }
+
             let Err(error) = self.api.reset_root_password(password).await else {
                 tracing::warn!("reset root's password from --root-password-file");
                 return;
             };
             tracing::warn!(%error, "failed to reset root's password; retrying");
-            tokio::time::sleep(AUTH_PAUSE).await;
+            tokio::time::sleep(AUTH_BACKOFF).await;
         }
     }
 }
 
+/// Builds the router from which those of all client listeners are derived.
 pub(crate) fn router_of(
     config: &Config,
     api: &Arc<Api>,
@@ -183,6 +201,7 @@ pub(crate) fn router_of(
     let handle = api.handle();
     let grpc = Grpc::new(Arc::clone(api), &grpc_options(config))
         .with_gateway_calls_max(config.streams_max());
+
     let mut context = HttpContext::new(handle, true);
     context.v2_needs_v3_root = config.flags.enable_v2.is_none();
     context.gateway_enabled = config.flags.enable_grpc_gateway;
@@ -196,7 +215,19 @@ pub(crate) fn router_of(
     context.client_cert_auth =
         config.security.clients.as_ref().is_some_and(|tls| tls.client_cert_auth);
     context.are_service_names_open = config.flags.auth_open_service_names;
-    let gates = config.gates;
+    add_metric_sources(&mut context, config, audit, dns);
+
+    let grpc = grpc.with_tracer(exporter.map(|exporter| exporter.tracer(&context.metrics)));
+    Router::new(handle.clone(), grpc, context)
+}
+
+/// Adds the metrics that do not come from the member: TLS, the audit log, DNS and feature gates.
+fn add_metric_sources(
+    context: &mut HttpContext,
+    config: &Config,
+    audit: Option<Arc<dyn Audit>>,
+    dns: Option<&dns::Server>,
+) {
     context.metrics.add_source(renewal::add_metrics);
     context.metrics.add_source(crate::client_certificates::add_metrics);
     if let Some(audit) = audit {
@@ -208,6 +239,8 @@ pub(crate) fn router_of(
     if let Some(stats) = dns.map(dns::Server::stats) {
         context.metrics.add_source(move |families| dns_port::add_metrics(&stats, families));
     }
+
+    let gates = config.gates;
     context.metrics.add_source(move |families| {
         for gate in gates.0 {
             let labels = [("name", gate.name), ("stage", gate.stage)];
@@ -219,20 +252,28 @@ pub(crate) fn router_of(
             );
         }
     });
-    let grpc = grpc.with_tracer(exporter.map(|exporter| exporter.tracer(&context.metrics)));
-    Router::new(handle.clone(), grpc, context)
 }
 
 /// Waits until the member has published itself and is checked. Returns false if it stops instead.
 async fn become_ready(config: &Config, handle: &Handle) -> bool {
     handle.published().await;
     ready::wait_for_cluster_version(handle).await;
-    let (status, threshold) = (handle.status().await, config.defragment_from_bytes());
+
+    // A threshold of 0 turns the defragmentation off.
+    let status = handle.status().await;
+    let threshold = config.defragment_from_bytes();
     let free = status.db_size.saturating_sub(status.db_size_in_use);
     if free < threshold {
         tracing::info!(free, threshold, "Skipping defragmentation");
-    } else if threshold > 0 && handle.defragment().await.is_err() {
-        return false;
+    } else if threshold > 0 {
+        let defragmented = handle.defragment().await;
+        if defragmented.is_err() {
+            return false;
+        }
     }
-    !config.gates.is_on("InitialCorruptCheck") || handle.passes_initial_check().await
+
+    if config.gates.is_on("InitialCorruptCheck") {
+        return handle.passes_initial_check().await;
+    }
+    true
 }

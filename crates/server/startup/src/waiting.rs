@@ -17,7 +17,7 @@ const FIRST_AFTER: Duration = Duration::from_secs(2);
 /// Time between two log messages about missing members.
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
 /// How often to check whether there is a leader.
-const PAUSE: Duration = Duration::from_millis(100);
+const LEADER_POLL: Duration = Duration::from_millis(100);
 /// The interval between attempts to find out why members are missing.
 const INQUIRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -32,8 +32,10 @@ pub(crate) async fn log_until_leader(handle: Handle, initial: Vec<Member>) {
             let missing: Vec<String> = waiting.missing().map(Peer::describe).collect();
             tracing::info!(?missing, "{}", waiting.reason);
         }
-        sleep(PAUSE).await;
+        sleep(LEADER_POLL).await;
     }
+
+    // From now on, the transport logs a refused connection as a warning.
     handle.transport().leader_found();
 }
 
@@ -46,6 +48,7 @@ pub(crate) async fn follow(handle: &Handle, initial: &[Member], waiting: &watch:
     }
 }
 
+/// Returns what the member waits for, with the reason why each missing member is not connected.
 async fn inquire(handle: &Handle, initial: &[Member]) -> Waiting {
     if handle.leader().is_some() {
         let reason = "catching up with the leader, and checking its data".to_owned();
@@ -54,7 +57,8 @@ async fn inquire(handle: &Handle, initial: &[Member]) -> Waiting {
 
     let members = members(handle, initial);
     let mut waiting = leaderless(handle, &members);
-    let missing = members.iter().zip(&mut waiting.members).filter(|it| !it.1.failure.is_empty());
+    let peers = members.iter().zip(&mut waiting.members);
+    let missing = peers.filter(|(_, peer)| !peer.failure.is_empty());
     join_all(missing.map(|(member, peer)| find_cause(handle, member, peer))).await;
     waiting
 }
@@ -68,6 +72,7 @@ async fn find_cause(handle: &Handle, member: &Member, peer: &mut Peer) {
                 let expected = handle.cluster_id().0;
                 (Peer::FOREIGN, format!("cluster ID mismatch: {:x}, expected {expected:x}", id.0))
             }
+            // The right member responds, so the request shows no more than the missing connection.
             None if handle.is_status_of(member, &status) => return,
             None => ("other", "another member responds at its address".to_owned()),
         },

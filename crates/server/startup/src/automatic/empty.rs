@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use runtime::boot::volume::VolumeState;
 use tokio::time::Instant;
 
-use super::{Automatic, PAUSE, restore, volume_error};
+use super::{Automatic, ROUND_INTERVAL, restore, volume_error};
 use crate::bootstrap;
 use crate::error::StartError;
 use crate::ports::PeerPort;
@@ -16,21 +16,26 @@ use crate::ports::PeerPort;
 /// Delay before bootstrapping, so that an unlisted member with data can say hello.
 const LISTEN_TIME: Duration = Duration::from_secs(2);
 /// Backoff before the archive is tried again.
-const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
+const ARCHIVE_BACKOFF: Duration = Duration::from_secs(5);
 
 impl Automatic {
     /// Returns when the volume has a plan, and the archive's data if the plan needs it.
     pub(super) async fn find_cluster(&self, ports: &[PeerPort]) -> Result<(), StartError> {
         bootstrap::verified(&self.config).await?;
+
+        // The other members send hellos too, and must see this member's current state.
         let newcomer = Arc::new(Mutex::new(self.newcomer()?));
-        let (present, replying) = (Arc::clone(&newcomer), Arc::clone(&newcomer));
+        let present = Arc::clone(&newcomer);
+        let replying = Arc::clone(&newcomer);
         let presence = move || present.lock().presence();
         let _peers =
             self.serve_peers(ports, presence, move |hello| replying.lock().reply(hello))?;
+
         let earliest = Instant::now() + LISTEN_TIME;
         loop {
             let (hello, receivers) = newcomer.lock().begin_round();
             let round = self.round(&hello, &receivers, |_| None).await;
+
             let decision = newcomer.lock().decide(&round);
             let plan = match decision {
                 Decision::Follow(plan) => Ok(plan),
@@ -38,10 +43,10 @@ impl Automatic {
                     tokio::time::sleep_until(earliest).await;
                     continue;
                 }
-                Decision::Bootstrap(members) => self
-                    .blocking(restore::choose_source)
-                    .await
-                    .map(|source| Plan::bootstrap(members, source)),
+                Decision::Bootstrap(members) => {
+                    let source = self.blocking(restore::choose_source).await;
+                    source.map(|source| Plan::bootstrap(members, source))
+                }
                 Decision::ChangeId => {
                     self.volume.spend_id().map_err(volume_error)?;
                     *newcomer.lock() = self.newcomer()?;
@@ -49,18 +54,21 @@ impl Automatic {
                 }
                 Decision::Wait(reason) => {
                     self.reason.set(&reason);
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(ROUND_INTERVAL).await;
                     continue;
                 }
             };
+
             let outcome = match plan {
                 Ok(plan) => self.follow(plan, &newcomer).await?,
                 Err(obstacle) => Err(obstacle),
             };
             let Err(obstacle) = outcome else { return Ok(()) };
+
+            // The archive or the snapshot file is unusable. Tell clients and peers, and try again.
             self.reason.set(&obstacle);
             newcomer.lock().obstacle = Some(obstacle);
-            tokio::time::sleep(ARCHIVE_INTERVAL).await;
+            tokio::time::sleep(ARCHIVE_BACKOFF).await;
         }
     }
 
@@ -86,13 +94,15 @@ impl Automatic {
         Ok(newcomer)
     }
 
-    /// The inner error may be transient.
+    /// Stores a plan, and restores the data that it names, if any. The inner error says why the
+    /// restore has failed; the caller retries after it.
     async fn follow(
         &self,
         plan: Plan,
         newcomer: &Mutex<Newcomer>,
     ) -> Result<Result<(), String>, StartError> {
-        // This blocks the only thread that replies to peers, as `Newcomer::plan` requires.
+        // No reply may be sent between the decision and the update of `Newcomer::plan`. Saving the
+        // plan blocks the only thread that replies to peers, which guarantees that.
         let local = newcomer.lock().own.id;
         let state = VolumeState {
             unused_id: Some(local),
@@ -101,6 +111,7 @@ impl Automatic {
         };
         self.volume.save(&state).map_err(volume_error)?;
         newcomer.lock().plan = state.plan;
+
         let action =
             if plan.source == Source::Leader { "joining a running" } else { "bootstrapping a new" };
         tracing::info!(%local, "cluster-id" = %plan.cluster, "{action} cluster");
@@ -108,12 +119,18 @@ impl Automatic {
             self.warn_of_unused_restore("another member has started the cluster");
             return Ok(Ok(()));
         };
+
         let source = restore::describe(&point);
         self.reason.set(&format!("restoring {source}"));
         let staging = self.volume.staging();
         let restored = self
             .blocking(move |config| restore::from_point(config, local, &plan, &point, &staging))
             .await;
-        Ok(restored.map_err(|error| format!("failed to restore {source}: {error}. Retrying; to give up, empty the data directories of all members")))
+        Ok(restored.map_err(|error| {
+            format!(
+                "failed to restore {source}: {error}. Retrying; to give up, empty the data \
+                 directories of all members"
+            )
+        }))
     }
 }

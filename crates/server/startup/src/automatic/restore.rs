@@ -34,26 +34,39 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) fn choose_source(config: &Config) -> Result<Source> {
     let settings = &config.automatic;
     let ignores_archive = config.archive.is_none() || settings.restore == ArchiveRestore::Never;
+
     if let Some(path) = &settings.restore_snapshot {
         // Even an archive that is ignored tells which revisions clients have seen.
-        let histories = list(config)
-            .or_else(|error| if ignores_archive { Ok(Vec::new()) } else { Err(error) })?;
+        let histories = match list(config) {
+            Ok(histories) => histories,
+            Err(_) if ignores_archive => Vec::new(),
+            Err(error) => return Err(error),
+        };
         let snapshot = Some(checksum(path)?);
         let (_, origin) = restore::examine(&OsDisk, path).map_err(unusable)?;
         let point = restore_point(config, &histories, origin.label())?;
         return Ok(Source::Archive(RestorePoint { snapshot, ..point }));
     }
+
+    // If no flag names a state, `--archive-restore` decides whether the newest one is restored.
     if settings.restore_flag().is_none() {
-        if ignores_archive
-            || archive::histories(&*reader(config)?.store).map_err(unreadable)?.is_empty()
-        {
+        if ignores_archive {
+            return Ok(Source::Nothing);
+        }
+        let archived = archive::histories(&*reader(config)?.store).map_err(unreadable)?;
+        if archived.is_empty() {
             return Ok(Source::Nothing);
         }
         if settings.restore == ArchiveRestore::Wait {
-            return Err("all members are empty, but the archive has a history. Attach the old volumes again, or \
-                restart with --archive-restore=auto to restore it, or with --archive-restore=never to start empty".into());
+            let message = "all members are empty, but the archive has a history. Attach the old \
+                volumes again, or restart with --archive-restore=auto to restore it, or with \
+                --archive-restore=never to start empty";
+            return Err(message.into());
         }
     }
+
+    // The history of a drill can look like the successor of an idle cluster that still runs. That
+    // cluster's next upload tells the two apart.
     let mut histories = list(config)?;
     if settings.restore_history.is_none()
         && let Some(time) = archive::settling_time(&histories, now_ms())
@@ -65,34 +78,32 @@ pub(super) fn choose_source(config: &Config) -> Result<Source> {
         std::thread::sleep(time);
         histories = list(config)?;
     }
+
     let point = archived_state(config, &histories);
     Ok(Source::Archive(point.map_err(|error| format!("cannot restore the archive: {error}"))?))
 }
 
+/// Finds the state in the archive that the flags ask for.
 fn archived_state(config: &Config, all: &[History]) -> Result<RestorePoint> {
     let settings = &config.automatic;
-    let describe = |it: &History| {
-        format!("{} (revision {}, {})", it.id, it.end.revision, it.labels.describe())
-    };
-    let newest =
-        Vec::from_iter(all.iter().rev().take(SHOWN_HISTORIES_MAX).map(describe)).join(", ");
+    let newest = describe_newest(all);
     let histories = match settings.restore_history {
-        Some(id) => std::slice::from_ref(
-            all.iter()
-                .find(|it| it.id == id)
-                .ok_or(format!("it has no history {id}, but [{newest}]"))?,
-        ),
+        Some(id) => {
+            let named = all.iter().find(|history| history.id == id);
+            std::slice::from_ref(named.ok_or(format!("it has no history {id}, but [{newest}]"))?)
+        }
         None => all,
     };
+
     let reader = reader(config)?;
     let target = settings.restore_unix_ms.map_or(Target::End, Target::Time);
-    let plan = archive::Plan::new(&reader, histories, target).map_err(|error| match error {
-        archive::Error::Ambiguous => format!("several histories are candidates; set --archive-restore-history to one of {newest}"),
-        archive::Error::UnclearTime(..) => format!("{error}. Write a file with `etcdutl archive restore --to-revision`, and use --restore-snapshot instead"),
-        _ if target == Target::End => format!("{error}. To start empty, set only --archive-restore=never"),
-        _ => format!("{error}. Choose another --archive-restore-time; `etcdutl archive list` shows the ranges"),
-    })?;
-    if let (Target::End, [History { id, .. }, ..]) = (target, &*archive::broken(histories)) {
+    let plan = archive::Plan::new(&reader, histories, target)
+        .map_err(|error| advise_on_plan(&error, target, &newest))?;
+
+    // A restore of the newest state must not silently fall back to an older one.
+    if target == Target::End
+        && let Some(History { id, .. }) = archive::broken(histories).first()
+    {
         let remedy =
             "choose an earlier state with --archive-restore-time or --archive-restore-history";
         return Err(format!(
@@ -103,27 +114,62 @@ fn archived_state(config: &Config, all: &[History]) -> Result<RestorePoint> {
     if plan.wrong_times > 0 {
         tracing::warn!("a member's clock was wrong near --archive-restore-time; check the result");
     }
+
     // A wrong key must be detected before the plan is final.
     plan.head()?;
+
     let history = plan.span.history;
     let point = restore_point(config, all, Label::Restored(history.cluster, plan.last))?;
     Ok(RestorePoint { history: history.to_string(), index: plan.last, ..point })
 }
 
+/// Lists the newest histories, for an error message.
+fn describe_newest(histories: &[History]) -> String {
+    let describe = |history: &History| {
+        format!("{} (revision {}, {})", history.id, history.end.revision, history.labels.describe())
+    };
+    let newest = histories.iter().rev().take(SHOWN_HISTORIES_MAX);
+    Vec::from_iter(newest.map(describe)).join(", ")
+}
+
+/// Tells the operator what to do if no restore of `target` can be planned.
+fn advise_on_plan(error: &archive::Error, target: Target, newest: &str) -> String {
+    match error {
+        archive::Error::Ambiguous => format!(
+            "several histories are candidates; set --archive-restore-history to one of {newest}"
+        ),
+        archive::Error::UnclearTime(..) => format!(
+            "{error}. Write a file with `etcdutl archive restore --to-revision`, and use \
+             --restore-snapshot instead"
+        ),
+        _ if target == Target::End => {
+            format!("{error}. To start empty, set only --archive-restore=never")
+        }
+        _ => format!(
+            "{error}. Choose another --archive-restore-time; `etcdutl archive list` shows the ranges"
+        ),
+    }
+}
+
 /// Returns what all restores have in common. Fails if a flag asks for a state from which an
 /// archived cluster has already started, because the flag was then probably left set.
 fn restore_point(config: &Config, histories: &[History], origin: Label) -> Result<RestorePoint> {
+    // A drill is a trial restore at other addresses, beside the running cluster. It does not count
+    // as an earlier restore.
     let client_urls = texts(&config.flags.advertise_client_urls);
     let peer_urls = texts(&config.flags.initial_advertise_peer_urls);
     let is_own = |address| peer_urls.iter().any(|url| Label::address(url, &client_urls) == address);
-    let is_drill = |it: &History| {
-        archive::is_rejected(it, histories)
-            || (archive::began_beside_another(it, histories) && !it.labels.addresses().any(is_own))
+    let is_drill = |history: &History| {
+        archive::is_rejected(history, histories)
+            || (archive::began_beside_another(history, histories)
+                && !history.labels.addresses().any(is_own))
     };
+    let is_earlier_restore = |history: &&History| {
+        history.has_base() && history.labels.0.contains(&origin) && !is_drill(history)
+    };
+
     if let Some(flag) = config.automatic.restore_flag()
-        && let Some(History { id, .. }) = histories
-            .iter()
-            .rfind(|it| it.has_base() && it.labels.0.contains(&origin) && !is_drill(it))
+        && let Some(History { id, .. }) = histories.iter().rfind(is_earlier_restore)
     {
         let message = format!(
             "the state that {flag} names was restored before, and history {id} has newer data"
@@ -135,11 +181,12 @@ fn restore_point(config: &Config, histories: &[History], origin: Label) -> Resul
         }
         tracing::warn!("{message}; going back again because of --archive-restore=never");
     }
+
     Ok(RestorePoint {
         snapshot: None,
         history: String::new(),
         index: LogIndex(0),
-        revision_seen: histories.iter().map(|it| it.end.revision).max().unwrap_or(0),
+        revision_seen: histories.iter().map(|history| history.end.revision).max().unwrap_or(0),
         unix_ms: now_ms(),
     })
 }
@@ -152,12 +199,14 @@ pub(super) fn from_point(
     point: &RestorePoint,
     staging: &Path,
 ) -> Result<()> {
+    // Both sources are restored from a snapshot file. The archive is first replayed into one.
     let replayed = staging.with_extension("db");
     let (file, raise_by) = if let Some(expected) = point.snapshot {
         let path = config.automatic.restore_snapshot.as_ref();
         let path =
             path.ok_or("the other members have --restore-snapshot, but this one does not")?;
         let (revision, _) = restore::examine(&OsDisk, path).map_err(unusable)?;
+        // Members that started from different files would have different data.
         if checksum(path)? != expected {
             return Err(
                 "--restore-snapshot differs from the file that the cluster starts from".into()
@@ -168,6 +217,7 @@ pub(super) fn from_point(
         replay(config, point, &replayed)?;
         (replayed.clone(), RAISE_DEFAULT)
     };
+
     let options = restore::Options {
         file,
         data_dir: staging.to_owned(),
@@ -177,11 +227,9 @@ pub(super) fn from_point(
         unix_ms: point.unix_ms,
     };
     let members = plan.members.iter().map(Identity::to_member).collect();
-    let restored = restore::run(
-        &options,
-        &InitialMembers { local, cluster_id: plan.cluster, members },
-        &mut |_, _| {},
-    )?;
+    let initial = InitialMembers { local, cluster_id: plan.cluster, members };
+    let restored = restore::run(&options, &initial, &mut |_, _| {})?;
+
     tracing::warn!(
         revision = restored.revision.0,
         "new-revision" = restored.raised.0,
@@ -206,7 +254,8 @@ fn replay(config: &Config, point: &RestorePoint, file: &Path) -> Result<()> {
     let mut histories = History::all(&*reader.store)?;
     histories.retain(|history| history.id.to_string() == point.history);
     let mut objects = archive::Plan::new(&reader, &histories, Target::Index(point.index))?;
-    // An interrupted attempt may have left it.
+
+    // An interrupted attempt may have left the file.
     drop(OsDisk.remove_file(file));
     let options =
         from_archive::Options { compacted: Compacted::Removed, revision_seen: point.revision_seen };
@@ -231,15 +280,13 @@ pub(super) fn from_survivor(config: &Config, staging: &Path, is_damaged: bool) -
     } else {
         Found::read(&disk, &config.flags.data_dir, None)?
     };
+
     let recovery = Recovery::begin(&disk, staging)?;
-    recovery.write(
-        &found,
-        &config.flags.name,
-        &texts(&config.flags.initial_advertise_peer_urls),
-        &mut |_, _| {},
-    )?;
+    let peer_urls = texts(&config.flags.initial_advertise_peer_urls);
+    recovery.write(&found, &config.flags.name, &peer_urls, &mut |_, _| {})?;
     let restored = recovery.raise(RAISE_DEFAULT, now_ms())?;
     recovery.finish()?;
+
     tracing::warn!(
         revision = restored.revision.0,
         "new-revision" = restored.raised.0,
@@ -272,7 +319,10 @@ fn list(config: &Config) -> Result<Vec<History>> {
 }
 
 fn reader(config: &Config) -> Result<Reader> {
-    if let Some(Location::Directory(path)) = config.archive.as_ref().map(|it| &it.location)
+    let archive = config.archive.as_ref().ok_or("--archive-url is not set")?;
+
+    // A volume that is not mounted must not be mistaken for an empty archive.
+    if let Location::Directory(path) = &archive.location
         && !path.is_dir()
     {
         return Err(format!(
@@ -281,7 +331,7 @@ fn reader(config: &Config) -> Result<Reader> {
         )
         .into());
     }
-    let archive = config.archive.as_ref().ok_or("--archive-url is not set")?;
+
     let store = stores::open(&archive.location, RETRY_TIMEOUT)?;
     Ok(Reader { store, identities: Secrets::read(config)?.archive_keys, ahead: AHEAD })
 }

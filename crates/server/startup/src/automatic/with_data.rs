@@ -4,35 +4,40 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use joining::{Action, Damaged, Ending, Lookup, Offer, Orders, Presence, Reply, Resident, State};
-use membership::Member;
 use parking_lot::Mutex;
-use runtime::boot::Booted;
 use runtime::hello::{self, Responder};
 use runtime::{Handle, Node};
 use tokio::time::{Instant, sleep};
 use types::{LogIndex, NodeId};
 
-use super::{Automatic, PAUSE, restore, volume_error};
+use super::{Automatic, ROUND_INTERVAL, restore, volume_error};
 use crate::error::StartError;
+use crate::open::Opened;
 use crate::original::Search;
 use crate::ports::PeerPort;
 
 /// Interval between the rounds of a running member. A starting sole voter listens for longer.
-const RUNNING_PAUSE: Duration = Duration::from_millis(500);
+const RUNNING_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Automatic {
-    /// Returns `None` when the member may start from this data.
+    /// Runs the start check. Returns `None` when the member may start from this data.
     pub(super) async fn check(
         &self,
-        (booted, known): &mut (Booted, Vec<Member>),
+        Opened { booted, known }: &mut Opened,
         ports: &[PeerPort],
     ) -> Result<Option<Ending>, StartError> {
-        let (resident, search) = (self.resident(booted.metadata.node_id)?, Search::new(booted));
+        let resident = self.resident(booted.metadata.node_id)?;
+        let search = Search::new(booted);
+
+        // If the data becomes unreadable, this ID still tells whether the member was removed.
         let mut state = self.volume.state().map_err(volume_error)?;
-        if state.last_id.replace(resident.own.id) != Some(resident.own.id) {
+        if state.last_id != Some(resident.own.id) {
+            state.last_id = Some(resident.own.id);
             self.volume.save(&state).map_err(volume_error)?;
         }
-        let (mut saved, began) = (state.conflict.clone(), Instant::now());
+
+        let mut saved = state.conflict.clone();
+        let began = Instant::now();
         let check = Arc::new(Mutex::new(state.into_check(resident, booted, known)));
         let replying = Arc::clone(&check);
         let _peers = self.serve_peers(
@@ -40,10 +45,14 @@ impl Automatic {
             move || search.presence(),
             move |hello| replying.lock().reply(hello),
         )?;
-        loop {
-            let (waited, (hello, receivers)) = (began.elapsed(), check.lock().begin_round());
-            let round = self.round(&hello, &receivers, |it| check.lock().wait_limit(it)).await;
 
+        loop {
+            let waited = began.elapsed();
+            let (hello, receivers) = check.lock().begin_round();
+            let wait_limit = |reply: &Reply| check.lock().wait_limit(reply);
+            let round = self.round(&hello, &receivers, wait_limit).await;
+
+            // Look for another process with this member's ID, at every URL known for the member.
             let peer_urls = check.lock().peer_urls(&round);
             let registered = search.urls_known_at(&self.client, &peer_urls).await;
             let mut own_urls = check.lock().own_urls(&round);
@@ -51,10 +60,14 @@ impl Automatic {
             let occupant = search.occupant(&self.config, &self.client, own_urls).await;
 
             let action = check.lock().decide(&round, &Lookup { registered, occupant }, waited);
+
+            // Store the conflict before acting on it, or a restart would forget the rival.
             let conflict = check.lock().conflict.clone();
-            if std::mem::replace(&mut saved, conflict.clone()) != conflict {
-                self.volume.set_conflict(conflict).map_err(volume_error)?;
+            if conflict != saved {
+                self.volume.set_conflict(conflict.clone()).map_err(volume_error)?;
+                saved = conflict;
             }
+
             match action {
                 Action::Run(precautions) => {
                     booted.take_precautions(precautions);
@@ -67,12 +80,13 @@ impl Automatic {
                 }
                 Action::End(ending) => return Ok(Some(ending)),
             }
-            sleep(PAUSE).await;
+            sleep(ROUND_INTERVAL).await;
         }
     }
 
-    /// Waits with files that cannot be opened. Returns `None` when more than `helpers` members with
-    /// data respond, which may now suffice for a repair.
+    /// Waits while the member's files cannot be opened. `helpers` is the number of members with data
+    /// that responded before the last attempt at a repair. Returns `None` when more respond, because
+    /// a repair may now succeed.
     pub(super) async fn wait_damaged(
         &self,
         error: String,
@@ -86,6 +100,7 @@ impl Automatic {
             tracing::warn!(%error, "a recovery cannot use this member's data");
             LogIndex::default()
         });
+
         let last_id = self.volume.state().map_err(volume_error)?.last_id;
         let damaged = Damaged::new(self.resident(id)?, last_id, &error, salvageable);
         let damaged = Arc::new(Mutex::new(damaged));
@@ -95,11 +110,13 @@ impl Automatic {
             move || Presence { id, ..Presence::default() },
             move |hello| replying.lock().reply(hello),
         )?;
+
         loop {
             let (hello, receivers) = damaged.lock().begin_round();
             let round = self.round(&hello, &receivers, |_| None).await;
-            let has_data = |it: &&Reply| matches!(it.state, State::Running(_));
+            let has_data = |reply: &&Reply| matches!(reply.state, State::Running(_));
             let count = round.values().flatten().filter(has_data).count();
+
             let action = damaged.lock().decide(&round);
             match action {
                 Action::End(ending) => return Ok(Some(ending)),
@@ -113,7 +130,7 @@ impl Automatic {
                     return Ok(None);
                 }
             }
-            sleep(PAUSE).await;
+            sleep(ROUND_INTERVAL).await;
         }
     }
 
@@ -122,34 +139,34 @@ impl Automatic {
         &'a self,
         node: &Node,
     ) -> Result<impl Future<Output = Ending> + use<'a>, StartError> {
-        let (handle, plan) =
-            (node.handle().clone(), self.volume.state().map_err(volume_error)?.plan);
+        let handle = node.handle().clone();
+        let plan = self.volume.state().map_err(volume_error)?.plan;
         let responder = Responder {
             key: self.key.clone(),
             resident: Arc::new(Mutex::new(self.resident(handle.local())?)),
-            plan: plan.filter(|it| it.cluster == handle.cluster_id()),
+            // Empty members follow this plan, so one for another cluster must not be passed on.
+            plan: plan.filter(|plan| plan.cluster == handle.cluster_id()),
         };
         node.accept_hellos(responder.clone());
         self.reason.reset();
+
         if let Some(named) = self.config.automatic.recover_from.map(NodeId) {
             tracing::warn!(%named, local = %handle.local(), "starting as usual: --recover-from acts only on the named member, once it finds half of the voters empty");
         }
         Ok(self.diagnose(handle, responder))
     }
 
+    /// Keeps the reason in `/readyz` current. Returns when the running member must stop.
     async fn diagnose(&self, handle: Handle, responder: Responder) -> Ending {
         loop {
-            sleep(RUNNING_PAUSE).await;
-            let (connected, mut reason) = (handle.transport().connected_peers(), None);
+            sleep(RUNNING_INTERVAL).await;
+
+            // A member that has a leader and no doubts about its peers sends no hellos.
+            let connected = handle.transport().connected_peers();
             let has_doubts = responder.resident().has_doubts(&handle.membership(), &connected);
+            let mut reason = None;
             if has_doubts || handle.leader().is_none() {
-                let (hello, receivers) = responder.resident().begin_round();
-                let round = self.round(&hello, &receivers, |_| None).await;
-                let local = || hello::describe(&handle, &hello);
-                let seems_behind = responder.resident().seems_behind(&local(), &round);
-                let is_current = seems_behind && handle.linearize().await.is_ok();
-                let action = responder.resident().diagnose(&local(), &round, is_current);
-                match action {
+                match self.running_round(&handle, &responder).await {
                     Action::Run(_) => {}
                     Action::Wait(text) => reason = Some(text),
                     Action::Offer(text, offer) => {
@@ -159,13 +176,31 @@ impl Automatic {
                     Action::End(ending) => return ending,
                 }
             }
-            reason.as_ref().map_or_else(|| self.reason.reset(), |text| self.reason.set(text));
+
+            match &reason {
+                Some(text) => self.reason.set(text),
+                None => self.reason.reset(),
+            }
             handle.set_obstacle(reason);
         }
     }
 
-    /// A failure must not hide the remedy. Without the offer, survivors with newer data only need
-    /// `--set-aside` as well.
+    /// Sends one round of hellos for a running member, and returns what follows from the replies.
+    async fn running_round(&self, handle: &Handle, responder: &Responder) -> Action {
+        let (hello, receivers) = responder.resident().begin_round();
+        let round = self.round(&hello, &receivers, |_| None).await;
+
+        // If a peer knows a later membership, this member may merely be lagging. A linearizable
+        // read rules that out, so the member's own state is read again after it.
+        let local = || hello::describe(handle, &hello);
+        let seems_behind = responder.resident().seems_behind(&local(), &round);
+        let is_current = if seems_behind { handle.linearize().await.is_ok() } else { false };
+        responder.resident().diagnose(&local(), &round, is_current)
+    }
+
+    /// Stores the choices for `--recover-from`. A failure is only logged, so that the operator still
+    /// sees the remedy. Without the stored offer, survivors with newer data just need `--set-aside`
+    /// as well.
     fn record(&self, offer: Offer) {
         if let Err(error) = self.volume.record_offer(offer) {
             tracing::debug!(%error, "failed to store the choices for --recover-from");

@@ -70,7 +70,8 @@ impl ServiceError {
 
     /// Logs advice for the operator on how to solve the problem behind this error.
     pub(crate) fn advise(&self, service: &V2Bootstrap, config: &Config) {
-        let (name, url) = (&config.flags.name, &service.url);
+        let name = &config.flags.name;
+        let url = &service.url;
         match self {
             Self::DuplicateId => {
                 let data_dir = config.flags.data_dir.display();

@@ -16,12 +16,14 @@ use super::error::ServiceError;
 
 /// Timeout for one request to the discovery service, as in etcd.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Highest accepted cluster size. A larger number must be a mistake, and would make the member wait
+/// Highest accepted cluster size. A larger number must be an error, and would make the member wait
 /// forever for others to register.
 const SIZE_MAX: usize = 1000;
 /// Name of the subdirectory that holds the settings of the new cluster, next to the entries of its
 /// members.
 const CONFIG: &str = "_config";
+/// The v2 API's error code for a key that already exists.
+const KEY_EXISTS: u16 = 105;
 
 pub(super) struct Registry {
     endpoint: String,
@@ -55,9 +57,13 @@ impl Registry {
 
     pub(super) async fn list(&self) -> Result<Listing, ServiceError> {
         let size = self.get(&format!("/{CONFIG}/size")).await?.node.value;
+        // `parse` alone would also accept a leading `+`.
         let is_number = size.bytes().all(|byte| byte.is_ascii_digit());
-        let size = size.parse().ok().filter(|size| is_number && (1..=SIZE_MAX).contains(size));
-        let size = size.ok_or(ServiceError::BadSize)?;
+        let size = match size.parse() {
+            Ok(size @ 1..=SIZE_MAX) if is_number => size,
+            _ => return Err(ServiceError::BadSize),
+        };
+
         let directory = self.get("").await?;
         let mut nodes = directory.node.nodes.unwrap_or_default();
         nodes.retain(|node| super::v2::name_of(node) != CONFIG);
@@ -69,7 +75,7 @@ impl Registry {
         let created = within(REQUEST_TIMEOUT, self.keys.create(format!("/{id}"), value)).await;
         match created {
             Ok(response) => Ok(response.node.created_index),
-            Err(error) if error.is_code(105) => Err(ServiceError::DuplicateId),
+            Err(error) if error.is_code(KEY_EXISTS) => Err(ServiceError::DuplicateId),
             Err(error) => Err(error.into()),
         }
     }
@@ -79,7 +85,7 @@ impl Registry {
     pub(super) async fn wait_visible(&self, id: NodeId, index: u64) {
         let how = Watch { after_index: index.saturating_sub(1), recursive: false };
         let mut watcher = self.keys.watch(format!("/{id}"), how);
-        let _ = within(REQUEST_TIMEOUT, watcher.next()).await.is_ok();
+        drop(within(REQUEST_TIMEOUT, watcher.next()).await);
     }
 
     pub(super) async fn value_of(&self, id: NodeId) -> Result<String, ServiceError> {

@@ -13,7 +13,7 @@ use super::ServiceError;
 
 /// How long DNS queries are retried. The records of a container often appear only after its start.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Returns the initial cluster. The member `local` must be among the records; the others are named
 /// by numbers.
@@ -30,7 +30,7 @@ pub(crate) async fn find_cluster(
             Err(error) => error,
         };
         tracing::warn!(error, "failed to resolve during SRV discovery; retrying");
-        sleep(PAUSE).await;
+        sleep(RETRY_BACKOFF).await;
     }
 }
 
@@ -40,9 +40,12 @@ async fn look_up(
 ) -> Result<String, String> {
     let found = etch_client::discover_service("_etcd-server", domain, name).await;
     let found = found.map_err(|error| error.to_string())?;
+
     // The IDs are derived from the URLs, which etcd writes without the trailing dot.
     let urls = found.iter().map(|text| EndpointUrl::parse(&text.replace(".:", ":")));
     let urls = urls.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
+
+    // The records contain no member names, so this member finds its entries by their URLs.
     let mut names: Vec<String> = (0..urls.len()).map(|number| format!("srv-{number}")).collect();
     if let Some(Config { flags, .. }) = local {
         let own = own_positions(&urls, &flags.initial_advertise_peer_urls).await;
@@ -52,8 +55,11 @@ async fn look_up(
                  --initial-advertise-peer-urls"
             ));
         }
-        own.into_iter().for_each(|position| names[position].clone_from(&flags.name));
+        for position in own {
+            names[position].clone_from(&flags.name);
+        }
     }
+
     let pairs = names.iter().zip(&urls).map(|(name, url)| format!("{name}={url}"));
     Ok(pairs.collect::<Vec<_>>().join(","))
 }
@@ -61,7 +67,8 @@ async fn look_up(
 /// Returns the positions in `urls` of those that resolve to an advertised URL. Names are looked up
 /// only if the strings differ, and all at once, so that those of other members cause no delay.
 async fn own_positions(urls: &[EndpointUrl], advertised: &[EndpointUrl]) -> Vec<usize> {
-    let (mut own, mut comparisons) = (Vec::new(), JoinSet::new());
+    let mut own = Vec::new();
+    let mut comparisons = JoinSet::new();
     for wanted in advertised {
         if let Some(position) = urls.iter().position(|url| url == wanted) {
             own.push(position);
@@ -72,6 +79,7 @@ async fn own_positions(urls: &[EndpointUrl], advertised: &[EndpointUrl]) -> Vec<
             comparisons.spawn(async move { same.await.then_some(position) });
         }
     }
+
     while own.len() < advertised.len()
         && let Some(compared) = comparisons.join_next().await
     {

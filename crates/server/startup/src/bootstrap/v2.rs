@@ -20,8 +20,8 @@ use types::NodeId;
 
 use crate::bootstrap::Attempt;
 
+use super::backoff::Backoff;
 use super::error::ServiceError;
-use super::pause::Pause;
 use super::registry::{Listing, Registry};
 
 /// Registers this member, waits until all members have registered, and returns the initial cluster.
@@ -35,11 +35,13 @@ pub(crate) async fn join(
 ) -> Result<String, ServiceError> {
     let own = vec![(config.flags.name.clone(), config.flags.initial_advertise_peer_urls.clone())];
     let local = own_id(&service.url, config)?;
-    let mut search =
-        Search { registry: Registry::new(service)?, local: Some(local), pause: Pause::default() };
+    let mut search = Search::new(service, Some(local))?;
+
     // Look before registering: a member that finds the cluster full must not register.
     search.look().await?.admitted()?;
     search.register(local, &cluster_text(&own), attempt).await?;
+
+    // Other members may have taken the last slots in the meantime.
     let seen = search.look().await?.admitted()?;
     search.wait(seen).await
 }
@@ -49,8 +51,13 @@ pub(crate) async fn join(
 /// # Errors
 /// As [`join`].
 pub(crate) fn check(config: &Config) -> Result<(), ServiceError> {
-    config.v2_bootstrap.as_ref().map(Registry::new).transpose()?;
-    config.v3_bootstrap.as_ref().map(super::v3::connect).transpose().map(drop)
+    if let Some(service) = &config.v2_bootstrap {
+        Registry::new(service)?;
+    }
+    if let Some(service) = &config.v3_bootstrap {
+        super::v3::connect(service)?;
+    }
+    Ok(())
 }
 
 /// Returns whether this process becomes a proxy after discovery has failed with `error`. If not,
@@ -70,8 +77,7 @@ pub(crate) fn falls_back(config: &Config, error: &ServiceError) -> bool {
 /// # Errors
 /// As [`join`].
 pub(crate) async fn find_cluster(service: &V2Bootstrap) -> Result<String, ServiceError> {
-    let mut search =
-        Search { registry: Registry::new(service)?, local: None, pause: Pause::default() };
+    let mut search = Search::new(service, None)?;
     let seen = search.look().await?;
     search.wait(seen).await
 }
@@ -84,11 +90,12 @@ pub(super) fn own_id(token: &str, config: &Config) -> Result<NodeId, ServiceErro
     members.first().map(|member| member.id).ok_or(ServiceError::InvalidUrl)
 }
 
+/// One process's search for the members of its new cluster.
 struct Search {
     registry: Registry,
     /// ID of this member; `None` for a proxy, which does not register.
     local: Option<NodeId>,
-    pause: Pause,
+    backoff: Backoff,
 }
 
 /// The members registered in the discovery directory, in order of registration.
@@ -112,6 +119,10 @@ impl Seen {
 }
 
 impl Search {
+    fn new(service: &V2Bootstrap, local: Option<NodeId>) -> Result<Self, ServiceError> {
+        Ok(Self { registry: Registry::new(service)?, local, backoff: Backoff::default() })
+    }
+
     /// Reads the cluster size and the registered members from the discovery service. Retries while
     /// the service is unreachable.
     async fn look(&mut self) -> Result<Seen, ServiceError> {
@@ -119,7 +130,7 @@ impl Search {
             match self.registry.list().await {
                 Ok(listing) => return Ok(classify(listing, self.local)),
                 Err(error) if error.is_temporary() => {
-                    self.pause.after("cluster status check", &self.registry, &error).await;
+                    self.backoff.after("cluster status check", &self.registry, &error).await;
                 }
                 Err(error) => return Err(error),
             }
@@ -152,11 +163,12 @@ impl Search {
                 }
                 Err(error) => error,
             };
+
             if !error.is_temporary() {
                 return Err(error);
             }
             may_be_ours = true;
-            self.pause.after("registration", &self.registry, &error).await;
+            self.backoff.after("registration", &self.registry, &error).await;
         }
     }
 
@@ -169,18 +181,23 @@ impl Search {
             let who = if Some(name) == local.as_deref() { "self" } else { "peer" };
             tracing::info!("found {who} {name} in the cluster");
         }
+
         let mut watcher = self.registry.watch(seen.index);
         while seen.nodes.len() < seen.size {
-            let (found, missing) = (seen.nodes.len(), seen.size - seen.nodes.len());
+            let found = seen.nodes.len();
+            let missing = seen.size - found;
             tracing::info!("found {found} peer(s), waiting for {missing} more");
             match watcher.next().await.map_err(ServiceError::from) {
                 Ok(event) => take(&mut seen.nodes, event),
                 Err(error) => {
                     if error.is_temporary() {
-                        self.pause.after("waiting for other nodes", &self.registry, &error).await;
+                        self.backoff.after("waiting for other nodes", &self.registry, &error).await;
                     } else if !error.is_history_lost() {
                         return Err(error);
                     }
+
+                    // Events may have been missed, so read the whole list again. A proxy needs no
+                    // slot in the cluster.
                     seen = self.look().await?;
                     if self.local.is_some() {
                         seen = seen.admitted()?;
@@ -189,6 +206,7 @@ impl Search {
                 }
             }
         }
+
         tracing::info!("found {} needed peer(s)", seen.nodes.len());
         cluster_of(&seen.nodes, seen.size)
     }
@@ -199,6 +217,7 @@ impl Search {
 fn classify(listing: Listing, local: Option<NodeId>) -> Seen {
     let Listing { size, mut nodes, index } = listing;
     nodes.sort_by_key(|node| node.created_index);
+
     let local = local.map(|local| local.to_string());
     let position = nodes.iter().position(|node| Some(name_of(node)) == local.as_deref());
     let is_full = nodes.len() >= size && position.is_none_or(|position| position >= size);
@@ -226,5 +245,7 @@ fn cluster_of(nodes: &[Node], size: usize) -> Result<String, ServiceError> {
     let values: Vec<&str> = nodes.iter().map(|node| node.value.as_str()).collect();
     let cluster = values.join(",");
     let members = parse_initial_cluster(&cluster).map_err(|_| ServiceError::InvalidUrl)?;
+
+    // Parsing merges the entries that have the same name.
     if members.len() == size { Ok(cluster) } else { Err(ServiceError::DuplicateName) }
 }

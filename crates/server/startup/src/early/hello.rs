@@ -39,6 +39,7 @@ impl<'a> Hello<'a> {
         let _compression = take_field(&mut rest, 1)?;
         let mut extensions = take_field(&mut rest, 2)?;
 
+        // A reserved value has the form 0x?A?A with equal bytes, and browsers put it first.
         let has_reserved_suite =
             matches!(suites, [high, low, ..] if high == low && low & 0x0f == 0x0a);
         let mut hello = Self { has_reserved_suite, ..Self::default() };

@@ -11,17 +11,18 @@ const DOUBLINGS_MAX: u32 = 8;
 /// The backoff between attempts to reach the discovery service. It grows with the number of
 /// failures since the process started. As in etcd, it never becomes shorter again.
 #[derive(Debug, Default)]
-pub(super) struct Pause {
+pub(super) struct Backoff {
     failures: u32,
 }
 
-impl Pause {
+impl Backoff {
+    /// Logs that `step` has failed, and sleeps until its next attempt.
     pub(super) async fn after(&mut self, step: &str, registry: &Registry, error: &ServiceError) {
-        let pause = self.next();
+        let delay = self.next();
         let url = registry.endpoint();
         tracing::warn!(%error, "failed to get from discovery server");
-        tracing::info!("{step}: error connecting to {url}, retrying in {pause:?}");
-        tokio::time::sleep(pause).await;
+        tracing::info!("{step}: error connecting to {url}, retrying in {delay:?}");
+        tokio::time::sleep(delay).await;
     }
 
     fn next(&mut self) -> Duration {
@@ -36,8 +37,8 @@ mod tests {
 
     #[test]
     fn the_retry_backoff_doubles_up_to_256_seconds() {
-        let mut pause = Pause::default();
-        let seconds: Vec<u64> = (0..10).map(|_| pause.next().as_secs()).collect();
+        let mut backoff = Backoff::default();
+        let seconds: Vec<u64> = (0..10).map(|_| backoff.next().as_secs()).collect();
         assert_eq!(seconds, [2, 4, 8, 16, 32, 64, 128, 256, 256, 256]);
     }
 }
