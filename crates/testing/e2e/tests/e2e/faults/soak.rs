@@ -1,6 +1,7 @@
 //! Runs one cluster for a long time, with TLS, auth, an archive, a proxy and a template. The live
-//! data stays constant, while keys, leases, watchers, connections, users, leaders and members come
-//! and go. The test fails on a lost write, event or lease, a stale template, or growth.
+//! data stays constant, while keys, leases, watchers, connections, users, certificates, leaders and
+//! members come and go. The test fails on a lost write, event or lease, a stale template or
+//! certificate, a wrong limit, or growth.
 //!
 //! Invariants: only the last member is ever restarted, because a restart would hide a leak.
 //! Source:     docs/internals/fault-tests.md.
@@ -44,11 +45,12 @@ enum Disturbance {
     Pause,
     Partition,
     SlowDisk,
+    RenewCertificate,
 }
 
-const DISTURBANCES: [Disturbance; 6] = {
+const DISTURBANCES: [Disturbance; 7] = {
     use Disturbance::*;
-    [MoveLeader, Kill, Replace, Pause, Partition, SlowDisk]
+    [MoveLeader, Kill, Replace, Pause, Partition, SlowDisk, RenewCertificate]
 };
 
 #[test]
@@ -144,6 +146,10 @@ fn disturb(
         }
         Disturbance::SlowDisk => {
             let _syncs = SlowSyncs::begin(site.members[victim].etcd.id(), SLOW_SYNC_MS);
+            wait_for_writes(clients);
+        }
+        Disturbance::RenewCertificate => {
+            site.renew_certificate(victim);
             wait_for_writes(clients);
         }
     }

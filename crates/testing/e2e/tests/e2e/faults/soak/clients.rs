@@ -31,6 +31,12 @@ const ABANDONED_TTL_SECONDS: i64 = 2;
 const LEASE_PAUSE: Duration = Duration::from_millis(250);
 const USER_PAUSE: Duration = Duration::from_millis(500);
 
+/// The arguments of `etcdctl limit set`. The writers' keys nearly fill their limit, so they are
+/// refused if the counted size drifts upwards. One client runs into both limits of the other prefix.
+pub(super) const LIMITS: [&str; 2] = ["/keys/ --size 1MB", "/limited/ --size 50kB --rate 10kB/s"];
+/// The values that fit into `/limited/`, and as many again for the writes in flight at each member.
+const LIMITED_VALUES_MAX: u64 = 50 * (1 + super::MEMBERS as u64);
+
 /// What the clients share.
 pub(super) struct Clients {
     routes: Routes,
@@ -62,6 +68,7 @@ impl Clients {
             scope.spawn(move || self.hold_leases(session(2), number));
         }
         scope.spawn(|| self.replace_users(Session::new(self.routes, 0)));
+        scope.spawn(|| self.fill_limited_prefix(Session::new(self.routes, 1)));
     }
 
     pub(super) fn count(&self, name: &str) {
@@ -159,6 +166,32 @@ impl Clients {
             let found = session.retry("a read", |client| client.range(&with_key(&key)));
             assert_eq!(found.count, 1, "{key} is lost");
             session.retry("a revoke", |client| done_once(client.revoke(lease), "not found"));
+        });
+    }
+
+    /// Writes new keys as fast as the rate allows. When the prefix is full, deletes them all.
+    fn fill_limited_prefix(&self, mut session: Session) {
+        let mut accepted = 0;
+        self.repeat(Duration::ZERO, |number| {
+            let key = format!("/limited/{number}");
+            let has_fitted = session.retry("a limited write", |client| {
+                match client.try_put(&key, value(number)) {
+                    Err(error) if error.message.contains("prefix size exceeded") => Ok(false),
+                    result => result.map(|_| true),
+                }
+            });
+            if has_fitted {
+                accepted += 1;
+                assert!(accepted <= LIMITED_VALUES_MAX, "the size of /limited/ is not enforced");
+                return;
+            }
+
+            let all = with_prefix("/limited/");
+            let request =
+                pb::DeleteRangeRequest { key: all.key, range_end: all.range_end, prev_kv: false };
+            session.retry("a delete", |client| client.delete(&request));
+            accepted = 0;
+            self.count("limited prefixes filled");
         });
     }
 

@@ -13,6 +13,7 @@ use e2e::{Authority, Client, Identity, Process, Program, Shell, TIMEOUT, TempDir
 use e2e::{eventually, metrics, namespace, poll_every};
 use tls::{Alpn, ClientSettings};
 
+use super::clients::LIMITS;
 use super::growth::{Quantity, Sample};
 use super::session::{CALL_TIMEOUT, Routes};
 use crate::faults::member::{Member, Storage};
@@ -47,6 +48,10 @@ pub(super) struct Site {
     template: Process,
     tunnels: Vec<Tunnel>,
     shell: Shell,
+    authority: Authority,
+    /// The files that each member reads its certificate from.
+    identities: Vec<Identity>,
+    renewals: i32,
     _directory: TempDir,
 }
 
@@ -58,7 +63,9 @@ impl Site {
         let authority = Authority::new(directory.path(), "ca");
         let archive = format!("file://{}", directory.join("archive").display());
 
-        let start = |number| start_member(number, &authority, &archive);
+        let issue = |number| issue_for_member(&authority, &format!("m{number}"), number, 0);
+        let identities = Vec::from_iter((0..MEMBERS).map(issue));
+        let start = |number| start_member(number, &authority.ca, &identities[number], &archive);
         let mut members: Vec<Member> = (0..MEMBERS).map(start).collect();
         members.iter_mut().for_each(|member| member.etcd.wait_ready(TIMEOUT));
         let _root = members[0].etcd.connect().enable_auth();
@@ -87,6 +94,9 @@ impl Site {
             shell.export(&format!("ETCDCTL_{name}"), &file.to_string_lossy());
         }
         fs::write(shell.home().join("in"), TEMPLATE).expect("write the template");
+        for limit in LIMITS {
+            shell.ok(&format!("etcdctl limit set {limit}"));
+        }
 
         Self {
             members,
@@ -94,6 +104,9 @@ impl Site {
             template: shell.start("etcdctl template --backend etcdv3 --template in:out"),
             tunnels: (0..MEMBERS).map(tunnel).collect(),
             shell,
+            authority,
+            identities,
+            renewals: 0,
             _directory: directory,
         }
     }
@@ -113,6 +126,19 @@ impl Site {
             let text = fs::read_to_string(self.shell.home().join("out")).ok()?;
             text.ends_with(&format!("round {round}.")).then_some(())
         });
+    }
+
+    /// Gives a running member a new certificate and key, and waits until it uses them.
+    pub(super) fn renew_certificate(&mut self, member: usize) {
+        let identity = &self.identities[member];
+        let gauge =
+            format!(r#"etcd_tls_certificate_days_left{{file="{}"}}"#, identity.cert.display());
+        let days_left = || metrics::value::<f64>(self.members[member].etcd.client(), &gauge);
+        let before = days_left();
+
+        self.renewals += 1;
+        identity.replace_with(&issue_for_member(&self.authority, "renewed", member, self.renewals));
+        eventually("the renewed certificate", TIMEOUT, || (days_left() > before).then_some(()));
     }
 
     /// Measures the processes that are never restarted.
@@ -168,11 +194,16 @@ pub(super) fn peer_url(host: Ipv4Addr) -> String {
     format!("https://{host}:2380")
 }
 
-fn start_member(number: usize, authority: &Authority, archive: &str) -> Member {
+/// Each renewal expires a year later than the previous one, which the member's metrics show.
+fn issue_for_member(authority: &Authority, name: &str, member: usize, renewals: i32) -> Identity {
+    authority.issue(name, &[&network::host(member).to_string()], |params| {
+        params.not_after = rcgen::date_time_ymd(2100 + renewals, 1, 1);
+    })
+}
+
+fn start_member(number: usize, ca: &Path, identity: &Identity, archive: &str) -> Member {
     let host = network::host(number);
-    let Identity { cert, key, .. } =
-        authority.issue(&format!("m{number}"), &[&host.to_string()], |_| {});
-    let [ca, cert, key] = [&authority.ca, &cert, &key].map(|file| file.to_string_lossy());
+    let [ca, cert, key] = [ca, &identity.cert, &identity.key].map(|file| file.to_string_lossy());
 
     let peers = (0..MEMBERS).map(|peer| format!("m{peer}={}", peer_url(network::host(peer))));
     let peers = peers.collect::<Vec<_>>().join(",");
