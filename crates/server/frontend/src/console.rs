@@ -1,6 +1,6 @@
 //! The console under `/console`: serves its page and guards the page's API requests.
 //!
-//! Owns:       the paths below `/console`.
+//! Owns:       the paths under `/console`.
 //! Uses:       `consolepage` for the files; the gateway and the v2 API, through the router.
 //! Never:      sets a cookie or a CORS header; decides what a user may do.
 //! Invariants: a request that a browser sends for another site's page is refused before its body is
@@ -12,14 +12,14 @@ mod guard;
 mod sampler;
 
 use ::http::request::Parts;
-use ::http::{HeaderMap, Method, StatusCode, Uri, header};
+use ::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use consolepage::{API, confine, is_read, screen};
 use httpserver::reply::{self, Reply};
 
 use crate::http::path;
 
 pub use guard::ConsoleOptions;
-pub(crate) use guard::Visitor;
+pub(crate) use guard::{Connection, Visitor};
 pub(crate) use sampler::sample;
 
 /// The page sends its credentials here, because a reverse proxy may use `Authorization` itself.
@@ -40,23 +40,30 @@ pub(crate) fn has_path(path: &str) -> bool {
     path.strip_prefix("/console").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Sends a browser that opens `/` on to the page. Other clients do not ask for HTML.
+/// Redirects a browser that opens `/` to the page.
 pub(crate) fn welcome(parts: &Parts) -> Option<Reply> {
-    let accepted = parts.headers.get_all(header::ACCEPT).into_iter();
-    let mut accepted = accepted.filter_map(|list| list.to_str().ok());
-    let is_start = parts.method == Method::GET && parts.uri.path() == "/";
-    (is_start && accepted.any(|list| list.contains("text/html"))).then(|| {
-        let mut reply = reply::empty(StatusCode::FOUND);
-        // The location is relative, so that it holds behind a proxy that adds a prefix.
-        reply::set(reply.headers_mut(), header::LOCATION, "console/");
-        confine(reply.headers_mut());
-        reply
-    })
+    if parts.method != Method::GET || parts.uri.path() != "/" {
+        return None;
+    }
+
+    // Only browsers ask for HTML.
+    let has_html = |list: &HeaderValue| list.to_str().is_ok_and(|list| list.contains("text/html"));
+    if !parts.headers.get_all(header::ACCEPT).iter().any(has_html) {
+        return None;
+    }
+
+    // The location is relative, so that it also works behind a proxy that adds a prefix.
+    let mut reply = reply::empty(StatusCode::FOUND);
+    reply::set(reply.headers_mut(), header::LOCATION, "console/");
+    confine(reply.headers_mut());
+    Some(reply)
 }
 
 /// Replaces `Authorization` with the page's credentials. Returns whether the page sent the request.
 pub(crate) fn adopt_credentials(headers: &mut HeaderMap) -> bool {
     let Some(value) = headers.remove(PAGE_AUTHORIZATION) else { return false };
+
+    // An `Authorization` header is meant for the proxy, even if the page has no credentials.
     headers.remove(header::AUTHORIZATION);
     if value != "none" {
         headers.insert(header::AUTHORIZATION, value);
@@ -69,12 +76,16 @@ pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Par
     if let Some(reply) = screen(parts) {
         return Route::Done(reply);
     }
+
+    // `screen` has handled every path outside `API`.
     let inner = &parts.uri.path()[API.len()..];
-    let refuse = |text| Route::Done(reply::message(StatusCode::FORBIDDEN, text));
-    // The APIs would redirect such a path to one without the prefix.
-    let Some(decoded) = path::decode(inner).filter(|it| path::clean(it) == *it) else {
+    let Some(decoded) = path::decode(inner) else { return Route::Done(reply::not_found()) };
+    // The APIs would redirect a path that is not clean to a location without the console's prefix.
+    if path::clean(&decoded) != decoded {
         return Route::Done(reply::not_found());
-    };
+    }
+
+    let refuse = |text| Route::Done(reply::message(StatusCode::FORBIDDEN, text));
     let (route, is_permitted) = if inner.starts_with("/v3/") {
         // The gateway decodes the path, so another spelling must not turn a write into a read.
         (Route::V3, is_read(&decoded["/v3/".len()..]) || visitor.writes_v3)
@@ -91,9 +102,10 @@ pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Par
     if !is_permitted {
         return refuse("etch: the console is read-only here; see --console-write");
     }
-    let target = parts.uri.path_and_query().map_or("", |target| &target.as_str()[API.len()..]);
 
-    // In HTTP/2, only the URI has the host. Without it, the page would count as another site's.
+    // Strip the prefix, but keep the host. In HTTP/2 only the URI has it, and without it the page
+    // would count as another site's.
+    let target = parts.uri.path_and_query().map_or("", |target| &target.as_str()[API.len()..]);
     let mut uri = parts.uri.clone().into_parts();
     uri.path_and_query = target.parse().ok();
     let Ok(uri) = Uri::from_parts(uri) else { return Route::Done(reply::bad_request()) };
@@ -117,5 +129,6 @@ fn access(options: &ConsoleOptions, visitor: &Visitor) -> Reply {
         json["dns"] =
             serde_json::json!({ "addresses": addresses, "prefix": prefix, "zones": zones });
     }
+
     reply::json(StatusCode::OK, json.to_string())
 }

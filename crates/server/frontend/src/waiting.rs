@@ -1,4 +1,4 @@
-//! What a client port responds before the member serves clients.
+//! How a client port responds before the member serves clients.
 //!
 //! Invariants: only the console and [`WAITING_PATH`] get a response, and only the files that the
 //!             page loads get a successful one. No key, user or token is read.
@@ -45,7 +45,7 @@ impl Startup {
         }
 
         let mut reply = consolepage::screen(parts).unwrap_or_else(|| self.api_reply(scope));
-        // A browser shows the page all the same, but a load balancer must not take it for readiness.
+        // A load balancer would take status 200 for readiness. A browser shows the page with 503 too.
         if path == "/console/" && reply.status() == StatusCode::OK {
             *reply.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
         }

@@ -18,10 +18,14 @@ impl Durations {
         let mut all = Self::default();
         for times in histograms {
             let (count, sum) = times.total();
-            if count > 0 {
-                (all.count, all.sum) = (all.count + count, all.sum + sum);
-                let buckets = all.cumulative.iter_mut().zip(times.cumulative());
-                buckets.for_each(|(all, (_, count))| *all += count);
+            if count == 0 {
+                continue;
+            }
+
+            all.count += count;
+            all.sum += sum;
+            for (total, (_, count)) in all.cumulative.iter_mut().zip(times.cumulative()) {
+                *total += count;
             }
         }
         all
@@ -47,6 +51,7 @@ impl Durations {
         if self.count <= 1 {
             return self.mean_ms();
         }
+
         // Most durations may be far below the first bound, so cap the estimate: the durations above
         // the percentile cannot add up to more than the sum.
         let possible_ms = millis(self.sum) / (self.count as f32 * (1.0 - share)).max(1.0);
@@ -55,18 +60,27 @@ impl Durations {
 
     /// Assumes that the durations of a bucket are spread evenly over it.
     fn interpolate_ms(&self, share: f32) -> f32 {
-        let last_bound = DiskBounds::FIRST * (1 << (DiskBounds::COUNT - 1));
         // The count and the buckets are not read atomically, so a surplus in the count need not be
-        // a duration beyond the last bound.
+        // a duration beyond the last bound. It can be one only if the sum exceeds that bound.
+        let last_bound = DiskBounds::FIRST * (1 << (DiskBounds::COUNT - 1));
         let in_buckets = self.cumulative[DiskBounds::COUNT - 1];
-        let rank = share * if self.sum > last_bound { self.count } else { in_buckets } as f32;
-        let (mut from_ms, mut until_ms, mut below) = (0.0, millis(DiskBounds::FIRST), 0.0);
+        let count = if self.sum > last_bound { self.count } else { in_buckets };
+        let rank = share * count as f32;
+
+        // Find the bucket that holds the duration of this rank. Each bound is twice the previous.
+        let mut from_ms = 0.0;
+        let mut until_ms = millis(DiskBounds::FIRST);
+        let mut below = 0.0;
         for up_to in self.cumulative.map(|count| count as f32) {
             if up_to >= rank {
                 return from_ms + (until_ms - from_ms) * (rank - below) / (up_to - below).max(1.0);
             }
-            (from_ms, until_ms, below) = (until_ms, 2.0 * until_ms, up_to);
+            from_ms = until_ms;
+            until_ms *= 2.0;
+            below = up_to;
         }
+
+        // The duration is beyond the last bound, which is all that is known about it.
         from_ms
     }
 }

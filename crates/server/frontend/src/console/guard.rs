@@ -9,7 +9,7 @@ use config::console::Label;
 use runtime::Handle;
 use serde::Serialize;
 
-use crate::http::{HttpContext, is_proxied};
+use crate::http::{HttpContext, has_credentials, is_proxied};
 use crate::router::{Scope, Security};
 
 /// The settings of the console.
@@ -19,12 +19,21 @@ pub struct ConsoleOptions {
     pub writes: Option<bool>,
     /// The names, in lower case, that the operator has given this member.
     pub host_names: BTreeSet<String>,
-    /// The settings of DNS, if this member answers it.
+    /// The DNS settings, if this member serves DNS.
     pub dns: Option<api::Dns>,
     /// Whether TLS clients need a certificate.
     pub needs_certificates: bool,
     /// The cluster's name and colour.
     pub label: Label,
+}
+
+/// The connection on which a request has arrived.
+#[derive(Clone, Copy)]
+pub(crate) struct Connection<'a> {
+    pub(crate) scope: Scope,
+    pub(crate) security: &'a Security,
+    /// The client's address, or `None` for a client on a Unix socket.
+    pub(crate) remote: Option<SocketAddr>,
 }
 
 /// The console's restrictions on one request, which apply on top of the user's permissions.
@@ -56,59 +65,88 @@ pub(crate) enum Closed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum ReadOnly {
+    /// `--console-write=false` is set.
     Flag,
+    /// The request has come through a proxy, so the client may be anywhere.
     Proxy,
+    /// The client is on another machine, or does not name a loopback host.
     Remote,
 }
 
 impl Visitor {
     pub(crate) fn of(
         handle: &Handle,
-        (context, options): (&HttpContext, &ConsoleOptions),
-        (scope, security, remote): (Scope, &Security, Option<SocketAddr>),
+        context: &HttpContext,
+        options: &ConsoleOptions,
+        connection: Connection<'_>,
         parts: &Parts,
     ) -> Self {
         let host = sole_host(parts).unwrap_or_default().to_ascii_lowercase();
         let address = host.parse::<IpAddr>().ok();
         let names_loopback = host == "localhost" || address.is_some_and(is_loopback);
-        // DNS rebinding: another site can point its name at this server. TLS prevents that attack,
-        // because this server has no certificate for the name.
-        let may_be_rebound = matches!(security, Security::Plain)
-            && !(names_loopback || address.is_some() || options.host_names.contains(&host));
-        let closed = match (scope == Scope::ConsoleForUsers, options.needs_certificates) {
-            (true, true) => Some(Closed::Certificates),
-            (true, false) => Some(Closed::Listener),
-            (false, _) => may_be_rebound.then_some(Closed::Host),
-        };
+        let is_known_host =
+            names_loopback || address.is_some() || options.host_names.contains(&host);
+
+        let closed = Closed::of(options, connection, is_known_host);
         let needs_login = closed.is_some();
+
+        // A proxy on this machine connects over loopback on behalf of remote clients.
         let is_proxied = is_proxied(parts);
-        let is_local =
-            !is_proxied && names_loopback && remote.is_none_or(|remote| is_loopback(remote.ip()));
+        let is_from_this_machine = connection.remote.is_none_or(|remote| is_loopback(remote.ip()));
+        let is_local = !is_proxied && names_loopback && is_from_this_machine;
         let read_only = match options.writes {
-            Some(writes) => (!writes).then_some(ReadOnly::Flag),
+            Some(true) => None,
+            Some(false) => Some(ReadOnly::Flag),
             None if is_proxied => Some(ReadOnly::Proxy),
-            None => (!is_local).then_some(ReadOnly::Remote),
+            None if is_local => None,
+            None => Some(ReadOnly::Remote),
         };
 
-        let has_v3_auth = handle.auth_revision().is_some();
+        // Where an API checks the user's permissions, only `--console-write=false` restricts writes.
+        let checks_v3 = handle.auth_revision().is_some();
         let checks_v2 = if handle.is_v2_auth_on() {
             // Without credentials the client would be a guest.
-            parts.headers.get(header::AUTHORIZATION).is_some_and(|value| !value.is_empty())
+            has_credentials(parts)
         } else {
-            has_v3_auth && context.v2_needs_v3_root
+            checks_v3 && context.v2_needs_v3_root
         };
-        let writes = |is_checked: bool| {
-            (is_checked || !needs_login) && options.writes.unwrap_or(is_checked || is_local)
+        let may_write = |is_checked: bool| {
+            if is_checked {
+                options.writes != Some(false)
+            } else {
+                !needs_login && read_only.is_none()
+            }
         };
+
         Self {
             closed,
             read_only,
             is_proxied,
             is_v2_exempt: context.v2_enabled && !context.v2_needs_v3_root,
             reads_v2: checks_v2 || !needs_login,
-            writes_v2: writes(checks_v2),
-            writes_v3: writes(has_v3_auth),
+            writes_v2: may_write(checks_v2),
+            writes_v3: may_write(checks_v3),
         }
+    }
+}
+
+impl Closed {
+    /// Returns why a client needs a login, or `None` if it needs none.
+    fn of(
+        options: &ConsoleOptions,
+        connection: Connection<'_>,
+        is_known_host: bool,
+    ) -> Option<Self> {
+        if connection.scope == Scope::ConsoleForUsers {
+            let cause =
+                if options.needs_certificates { Self::Certificates } else { Self::Listener };
+            return Some(cause);
+        }
+
+        // DNS rebinding: another site can point its name at this server. TLS prevents that attack,
+        // because this server has no certificate for the name.
+        let may_be_rebound = connection.security.is_plain() && !is_known_host;
+        may_be_rebound.then_some(Self::Host)
     }
 }
 
@@ -118,8 +156,10 @@ fn sole_host(parts: &Parts) -> Option<&str> {
     let in_headers = parts.headers.get_all(header::HOST).iter().map(|value| value.to_str().ok());
     let mut hosts =
         in_target.into_iter().chain(in_headers).map(|text| httpserver::host_name(text?));
+
     let first = hosts.next()??;
-    hosts.all(|host| host.is_some_and(|host| host.eq_ignore_ascii_case(first))).then_some(first)
+    let are_equal = hosts.all(|host| host.is_some_and(|host| host.eq_ignore_ascii_case(first)));
+    are_equal.then_some(first)
 }
 
 fn is_loopback(address: IpAddr) -> bool {

@@ -36,11 +36,17 @@ async fn take_samples(api: Arc<Api>, stats: Arc<CallStats>) {
     loop {
         timer.set(before.at + SAMPLE_INTERVAL);
         timer.fired().await;
-        let (now, status) = (Reading::take(handle, &stats), handle.status().await);
+
+        let now = Reading::take(handle, &stats);
+        let status = handle.status().await;
+
+        // The timer may fire late, so the rates are based on the time that has really passed.
         let seconds = (now.at - before.at).as_secs_f32();
-        let (reads, writes) = (now.reads.since(&before.reads), now.writes.since(&before.writes));
+        let reads = now.reads.since(&before.reads);
+        let writes = now.writes.since(&before.writes);
         let log_syncs = now.log_syncs.since(&before.log_syncs);
         let commits = now.commits.since(&before.commits);
+
         let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         api.record(Sample {
             time_ms: i64::try_from(time.as_millis()).unwrap_or(i64::MAX),
@@ -75,6 +81,8 @@ impl Reading {
         };
         let stats = handle.stats();
         let v2 = stats.v2.reads().into_iter().chain(stats.v2.writes());
+
+        // Read-only transactions are counted apart from `Txn`, so they count as reads.
         Self {
             at: Instant::now(),
             reads: Durations::of(calls(&["Range"]).chain(&call_stats.read_txns)),

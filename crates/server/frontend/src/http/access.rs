@@ -41,6 +41,7 @@ impl Access {
         if hosts.contains(host) {
             return None;
         }
+
         tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
         let text = types::http_text::unknown_host(host);
         Some(reply::error(StatusCode::MISDIRECTED_REQUEST, &text))
@@ -49,10 +50,17 @@ impl Access {
     /// Returns the error reply if a page of an origin that is not in `origins` tries to write. CORS
     /// alone only hides the response from such a page.
     pub(crate) fn foreign_write_refusal(&self, parts: &Parts) -> Option<Reply> {
-        let origins = self.origins.as_ref().filter(|_| !parts.method.is_safe())?;
+        let origins = self.origins.as_ref()?;
+        if parts.method.is_safe() {
+            return None;
+        }
+
+        // Browsers also send `Origin` for this server's own pages, which need not be listed.
         let origin = parts.headers.get(header::ORIGIN)?.to_str().unwrap_or_default();
-        (!origins.contains(origin) && is_from_other_origin(parts))
-            .then(|| reply::error(StatusCode::FORBIDDEN, "the origin is not listed in --cors"))
+        if origins.contains(origin) || !is_from_other_origin(parts) {
+            return None;
+        }
+        Some(reply::error(StatusCode::FORBIDDEN, "the origin is not listed in --cors"))
     }
 
     /// Replaces the `*` in the CORS headers with the origin of the request, or removes the CORS
@@ -62,13 +70,15 @@ impl Access {
         if !headers.contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN) {
             return;
         }
-        let listed =
-            |origin: &&HeaderValue| origin.to_str().is_ok_and(|origin| origins.contains(origin));
-        match origin.filter(listed) {
-            Some(origin) => {
-                headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+
+        if let Some(origin) = origin
+            && origin.to_str().is_ok_and(|origin| origins.contains(origin))
+        {
+            headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+        } else {
+            for (name, _) in CORS.iter() {
+                headers.remove(name);
             }
-            None => CORS.iter().for_each(|(name, _)| drop(headers.remove(name))),
         }
     }
 }
@@ -76,15 +86,21 @@ impl Access {
 /// Whether a request shows any sign of a reverse proxy. A bare `proxy_pass` adds no header, but
 /// speaks HTTP/1.0 and replaces the host, which then differs from that of the browser's page.
 pub(crate) fn is_proxied(parts: &Parts) -> bool {
-    let mut pages =
-        [header::ORIGIN, header::REFERER].into_iter().filter_map(|it| parts.headers.get(it));
-    let is_host_replaced = pages.any(|url| {
+    let mut page_urls =
+        [header::ORIGIN, header::REFERER].into_iter().filter_map(|name| parts.headers.get(name));
+    let is_host_replaced = page_urls.any(|url| {
         let authority = url.to_str().ok().and_then(|url| url.split('/').nth(2));
-        authority.is_none_or(|it| !it.eq_ignore_ascii_case(authority_of(parts)))
+        authority.is_none_or(|authority| !authority.eq_ignore_ascii_case(authority_of(parts)))
     });
+
     is_host_replaced
         || parts.version == Version::HTTP_10
         || PROXY_HEADERS.iter().any(|name| parts.headers.contains_key(*name))
+}
+
+/// Whether a request has an `Authorization` header that is not empty.
+pub(crate) fn has_credentials(parts: &Parts) -> bool {
+    parts.headers.get(header::AUTHORIZATION).is_some_and(|value| !value.is_empty())
 }
 
 /// Returns the host that a request names, without the port.
@@ -95,12 +111,14 @@ fn host_of(parts: &Parts) -> &str {
 /// Removes the port from a host as Go's `net.SplitHostPort` does; a host without a port stays
 /// unchanged, and so does a list such as `localhost:1,other`.
 fn without_port(host: &str) -> &str {
-    let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
-    let Some((name, _)) = host.rsplit_once(':').filter(|(_, port)| is_port(port)) else {
+    let Some((name, port)) = host.rsplit_once(':') else { return host };
+    if !port.bytes().all(|byte| byte.is_ascii_digit()) {
         return host;
-    };
+    }
+
     match name.strip_prefix('[').and_then(|name| name.strip_suffix(']')) {
         Some(address) => address,
+        // In a bare IPv6 address such as `::1`, the last group only looks like a port.
         None if name.contains([':', '[', ']']) => host,
         None => name,
     }

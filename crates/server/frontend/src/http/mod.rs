@@ -35,7 +35,7 @@ use crate::v2http::Auth;
 use self::member::Member;
 
 pub use self::access::Access;
-pub(crate) use self::access::is_proxied;
+pub(crate) use self::access::{has_credentials, is_proxied};
 pub use self::metrics::{Families, Metrics};
 
 /// The configuration and the shared state of the HTTP endpoints.
@@ -73,10 +73,8 @@ impl HttpContext {
     #[must_use]
     pub fn new(handle: &Handle, v2_enabled: bool) -> Self {
         let options = handle.options();
-        Self::with_version(
-            options.client_version.unwrap_or(&options.server_version).to_owned(),
-            v2_enabled,
-        )
+        let version = options.client_version.unwrap_or(&options.server_version);
+        Self::with_version(version.to_owned(), v2_enabled)
     }
 
     pub(crate) fn with_version(server_version: String, v2_enabled: bool) -> Self {
@@ -97,7 +95,7 @@ impl HttpContext {
     }
 }
 
-/// Handles a request that is neither gRPC nor below `/v2`.
+/// Handles a request for one of the small endpoints. Any other path is not found.
 pub async fn respond(handle: &Handle, context: &HttpContext, parts: Parts) -> Response<Bytes> {
     let reply = match preflight(&parts) {
         Preflight::Done(reply) => return reply,
@@ -113,14 +111,15 @@ pub async fn respond(handle: &Handle, context: &HttpContext, parts: Parts) -> Re
 /// Returns the error that Go's HTTP server sends before any handler runs, or `None` if the request
 /// is acceptable. The connection closes after this error.
 pub(crate) fn refusal(parts: &Parts) -> Option<Reply> {
-    let expect = parts.headers.get(header::EXPECT).map(|value| value.as_bytes());
     if parts.version == Version::HTTP_11 && !parts.headers.contains_key(header::HOST) {
-        Some(reply::missing_host())
-    } else if expect.is_some_and(|value| !value.eq_ignore_ascii_case(b"100-continue")) {
-        Some(reply::closing(reply::empty(StatusCode::EXPECTATION_FAILED)))
-    } else {
-        None
+        return Some(reply::missing_host());
     }
+    if let Some(expect) = parts.headers.get(header::EXPECT)
+        && !expect.as_bytes().eq_ignore_ascii_case(b"100-continue")
+    {
+        return Some(reply::closing(reply::empty(StatusCode::EXPECTATION_FAILED)));
+    }
+    None
 }
 
 /// The result of the checks that run before a request is routed.
@@ -134,20 +133,25 @@ pub(crate) enum Preflight {
 /// Handles the requests that Go's server and etcd's outer handler handle before routing: OPTIONS,
 /// malformed paths and paths that must be cleaned.
 pub(crate) fn preflight(parts: &Parts) -> Preflight {
+    // `OPTIONS *` asks about the whole server. Go's HTTP server handles it before etcd's handlers
+    // see it, so the reply has no CORS headers.
     if parts.method == Method::OPTIONS && parts.uri.path() == "*" {
-        // `OPTIONS *` asks about the whole server. Go's HTTP server handles it, and etcd's handlers
-        // never see it.
         return Preflight::Done(reply::empty(StatusCode::OK));
     }
     let Some(path) = path::decode(parts.uri.path()) else {
         return Preflight::Done(reply::bad_request());
     };
+
+    // A browser's CORS preflight needs only the headers, whatever its path.
     if parts.method == Method::OPTIONS {
         return Preflight::Done(reply::finish(&parts.method, reply::empty(StatusCode::OK)));
     }
+
     if path::clean(&path) == path {
         return Preflight::Route(path);
     }
+
+    // Go's `ServeMux` redirects a path with empty, `.` or `..` elements to its clean form.
     let location = path::location(parts.uri.path(), parts.uri.query());
     let moved = reply::moved(&parts.method, &location);
     Preflight::Done(reply::finish(&parts.method, moved))
@@ -164,8 +168,8 @@ async fn route(member: &impl Member, context: &HttpContext, parts: &Parts, path:
     }
 }
 
-/// The endpoint that a path names. `/metrics` is missing here because it accepts every method,
-/// unlike these endpoints.
+/// The endpoint that a path names. `/metrics` and `/debug/vars` are missing here, because they need
+/// more of a member than [`Member`] offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Endpoint {
     Version,
@@ -186,16 +190,18 @@ impl Endpoint {
 fn version(member: &impl Member, context: &HttpContext) -> Reply {
     let cluster = member.cluster_version();
     let server = membership::announced_version(&context.server_version, cluster);
+
+    // etcd reports a storage version since 3.6.
     let has_storage = ClusterVersion::parse(&context.server_version) >= Some(ClusterVersion::V3_6);
     let storage = has_storage.then(|| ClusterVersion::storage(cluster).to_string());
-    reply::json(
-        StatusCode::OK,
-        runtime::version_json(&server, cluster.map(|it| it.to_string()), storage),
-    )
+
+    let cluster = cluster.map(|version| version.to_string());
+    reply::json(StatusCode::OK, runtime::version_json(&server, cluster, storage))
 }
 
 async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
     let scrape = context.metrics.begin_scrape();
+
     // The process data and the services are read on another thread: a thread that serves clients
     // must never access files, not even in `/proc`.
     let member = handle.clone();
@@ -209,14 +215,16 @@ async fn metrics(handle: &Handle, context: &HttpContext) -> Reply {
         context.are_service_names_open,
     )
     .await;
-    let reply = match context.metrics.text(&readings, handle.stats(), context.call_stats.as_deref())
-    {
+
+    let text = context.metrics.text(&readings, handle.stats(), context.call_stats.as_deref());
+    let reply = match text {
         Ok(text) => reply::with_type(StatusCode::OK, metrics::CONTENT_TYPE, text),
         Err(error) => {
             tracing::warn!(%error, "metrics could not be encoded");
             reply::error(StatusCode::INTERNAL_SERVER_ERROR, "metrics could not be encoded")
         }
     };
+
     scrape.done(reply.status().as_u16());
     reply
 }
