@@ -11,7 +11,7 @@ use bytes::Bytes;
 use runtime::{Stages, Trail};
 use tonic::Code;
 
-/// What the warning reports. It never has values.
+/// What the warning reports. It names keys, but never their values.
 pub(crate) struct SlowRequest {
     pub(crate) name: String,
     /// The client's address, or `None` for a client on a Unix socket.
@@ -20,21 +20,26 @@ pub(crate) struct SlowRequest {
     /// The first keys, or the path of a v2 write.
     pub(crate) keys: Vec<KeySubject>,
     pub(crate) stages: Stages,
-    /// The bytes received, the bytes sent and the status of a v3 call.
-    pub(crate) call: Option<(u64, u64, Code)>,
+    /// `None` for a v2 write.
+    pub(crate) call: Option<V3Call>,
+}
+
+/// What the warning reports only for a v3 call.
+#[derive(Clone, Copy)]
+pub(crate) struct V3Call {
+    pub(crate) received_bytes: u64,
+    pub(crate) sent_bytes: u64,
+    pub(crate) code: Code,
 }
 
 impl SlowRequest {
     /// Logs the warning with etcd's message, which log filters look for.
     pub(crate) fn warn(&self) {
-        let times = self.stages.0.map(|(_, took)| took);
+        let Stages(stages) = self.stages;
+        let times = stages.map(|(_, took)| took);
         let [queue, log_write, quorum, apply, response] = times;
         let remote = self.remote.map(|remote| remote.to_string());
-        let key = |(key, end): &KeySubject| match &end[..] {
-            [] => format!("\"{}\"", key.escape_ascii()),
-            end => format!("\"{}\"..\"{}\"", key.escape_ascii(), end.escape_ascii()),
-        };
-        let keys = Vec::from_iter(self.keys.iter().map(key)).join(", ");
+        let keys = Vec::from_iter(self.keys.iter().map(quote_range)).join(", ");
 
         tracing::warn!(
             time_spent = ?times.iter().sum::<Duration>(),
@@ -44,12 +49,19 @@ impl SlowRequest {
             user = self.user.as_deref(),
             response_type = self.name,
             keys = Some(keys).filter(|keys| !keys.is_empty()),
-            request_size = self.call.map(|(received, ..)| received),
-            response_size = self.call.map(|(_, sent, _)| sent),
-            code = self.call.map(|(.., code)| tracing::field::debug(code)),
+            request_size = self.call.map(|call| call.received_bytes),
+            response_size = self.call.map(|call| call.sent_bytes),
+            code = self.call.map(|call| tracing::field::debug(call.code)),
             "request stats"
         );
     }
+}
+
+fn quote_range((key, end): &KeySubject) -> String {
+    if end.is_empty() {
+        return format!("\"{}\"", key.escape_ascii());
+    }
+    format!("\"{}\"..\"{}\"", key.escape_ascii(), end.escape_ascii())
 }
 
 /// A v2 write in progress. If it was slow, dropping this logs the warning.
@@ -71,39 +83,39 @@ impl V2Write {
         remote: Option<SocketAddr>,
         slow: Duration,
     ) -> Option<Box<Self>> {
-        let is_write = matches!(*method, Method::PUT | Method::POST | Method::DELETE);
-        is_write.then(|| {
-            Box::new(Self {
-                trail: Trail::default(),
-                method: method.clone(),
-                uri: uri.clone(),
-                user: user.map(Arc::from),
-                remote,
-                began: Instant::now(),
-                slow,
-            })
-        })
+        if !matches!(*method, Method::PUT | Method::POST | Method::DELETE) {
+            return None;
+        }
+
+        Some(Box::new(Self {
+            trail: Trail::default(),
+            method: method.clone(),
+            uri: uri.clone(),
+            user: user.map(Arc::from),
+            remote,
+            began: Instant::now(),
+            slow,
+        }))
     }
 }
 
 impl Drop for V2Write {
     fn drop(&mut self) {
         let ended = Instant::now();
-        if ended - self.began > self.slow {
-            let (name, stages) =
-                (format!("{} /v2", self.method), self.trail.stages(self.began, ended));
-
-            // The query may contain a value.
-            let keys = vec![(Bytes::copy_from_slice(self.uri.path().as_bytes()), Bytes::new())];
-            SlowRequest {
-                name,
-                remote: self.remote,
-                user: self.user.take(),
-                keys,
-                stages,
-                call: None,
-            }
-            .warn();
+        if ended - self.began <= self.slow {
+            return;
         }
+
+        // Log only the path, because the query may contain a value.
+        let path = Bytes::copy_from_slice(self.uri.path().as_bytes());
+        let request = SlowRequest {
+            name: format!("{} /v2", self.method),
+            remote: self.remote,
+            user: self.user.take(),
+            keys: vec![(path, Bytes::new())],
+            stages: self.trail.stages(self.began, ended),
+            call: None,
+        };
+        request.warn();
     }
 }

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use shares::{Client, Demand, Grant, Resource};
 use types::{EtcdError, limits};
 
-/// A request is in memory as it was received, as a log entry, and as a stored pair.
+/// A request is in memory as it was received, as a log entry, and as a stored key-value pair.
 const COPIES: usize = 3;
 
 /// The memory for one call's requests, one at a time.
@@ -18,6 +18,7 @@ const COPIES: usize = 3;
 pub(crate) struct Upload {
     /// Set if the requests may be read outside the task of their connection.
     client: Option<Client>,
+    /// `None` between requests, and for a small request.
     state: Option<Box<State>>,
 }
 
@@ -38,17 +39,21 @@ impl Upload {
         bytes: usize,
         context: &mut Context<'_>,
     ) -> Poll<Result<(), EtcdError>> {
+        // A large request joins the queue once. A small one needs no reservation.
         if self.state.is_none()
             && bytes > limits::REQUEST_SMALL_BYTES
             && let Some(client) = self.client.clone().or_else(Client::current)
         {
+            // While the request waits, its client can send at most one flow-control window of it.
             let waiting_bytes = bytes.min(client.window_bytes());
             let demand = Demand { waiting_bytes, ..bytes.saturating_mul(COPIES).into() };
             let wait = async move { client.acquire(Resource::RequestMemory, demand).await };
             self.state = Some(Box::new(State::Waiting(Box::pin(wait))));
         }
+
         if let Some(State::Waiting(wait)) = self.state.as_deref_mut() {
             let granted = ready!(wait.as_mut().poll(context));
+            // The finished future must not be polled again, even if `?` returns an error.
             self.state = None;
             self.state = Some(Box::new(State::Receiving(granted?)));
         }
@@ -78,6 +83,8 @@ impl Upload {
         let Some(State::Receiving(mut grant)) = self.state.take().map(|state| *state) else {
             return request;
         };
+
+        // The reservation was for the largest possible size, so return the surplus.
         grant.end_transfer();
         grant.release(grant.amount().saturating_sub(COPIES * request.len()));
         Arc::new(grant).attach(request)

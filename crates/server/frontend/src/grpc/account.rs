@@ -6,11 +6,11 @@ use std::time::{Duration, Instant, SystemTime};
 
 use ::http::HeaderMap;
 use api::METHODS;
-use runtime::Trail;
+use runtime::{Stages, Trail};
 use tonic::Code;
 
 use super::stats::CallStats;
-use crate::slow_request::SlowRequest;
+use crate::slow_request::{SlowRequest, V3Call};
 use crate::traces::{Context, FinishedCall, Tracer};
 
 /// Where the end of a call is reported.
@@ -32,6 +32,7 @@ impl Observers {
 /// A call in progress. It is counted as ended when this is dropped.
 pub(crate) struct Account {
     observers: Arc<Observers>,
+    /// Index of the method in [`METHODS`].
     method: usize,
     remote: Option<SocketAddr>,
     began: Instant,
@@ -69,34 +70,73 @@ impl Account {
         self.observers.stats.sent(self.method, messages as u64, bytes as u64);
     }
 
+    /// Sets the status with which the call is counted when this is dropped.
     pub(crate) fn end_with(&mut self, code: Code) {
         self.code = code;
+    }
+
+    fn count_end(&self, took: Duration) {
+        let stats = &self.observers.stats;
+        stats.handled(self.method, self.code, took);
+
+        // etcd reports read-only transactions as a type of request of their own.
+        let is_read_txn = METHODS[self.method].name == "Txn" && self.trail.is_read_only();
+        let times =
+            if is_read_txn { &stats.read_txns } else { &stats.methods()[self.method].requests };
+        times[usize::from(self.code == Code::Ok)].observe(took);
+    }
+
+    /// Returns how long each stage of the call took, or `None` for a call that may last as long as
+    /// its client stays connected.
+    fn stages(&self, took: Duration) -> Option<Stages> {
+        if METHODS[self.method].is_open_ended() {
+            return None;
+        }
+        Some(self.trail.stages(self.began, self.began + took))
+    }
+
+    fn warn_slow(&self, took: Duration) {
+        // An open-ended call, such as a watch, lasts long on purpose.
+        let Some(stages) = self.stages(took) else { return };
+
+        let method = &METHODS[self.method];
+        let call = V3Call {
+            received_bytes: self.trail.request_bytes() as u64,
+            sent_bytes: self.sent_bytes,
+            code: self.code,
+        };
+        let request = SlowRequest {
+            name: format!("/{}/{}", method.service, method.name),
+            remote: self.remote,
+            user: self.trail.user(),
+            keys: api::keys_in(method, &self.trail),
+            stages,
+            call: Some(call),
+        };
+        request.warn();
     }
 }
 
 impl Drop for Account {
     fn drop(&mut self) {
-        let Observers { stats, slow, tracer } = &*self.observers;
-        let (method, remote, code) = (&METHODS[self.method], self.remote, self.code);
         let took = self.began.elapsed();
-        stats.handled(self.method, code, took);
-        let is_read_txn = method.name == "Txn" && self.trail.is_read_only();
-        let times =
-            if is_read_txn { &stats.read_txns } else { &stats.methods()[self.method].requests };
-        times[usize::from(code == Code::Ok)].observe(took);
-        let stages =
-            || (!method.is_open_ended()).then(|| self.trail.stages(self.began, self.began + took));
-        if took > *slow
-            && let Some(stages) = stages()
-        {
-            let name = format!("/{}/{}", method.service, method.name);
-            let call = Some((self.trail.request_bytes() as u64, self.sent_bytes, code));
-            let (user, keys) = (self.trail.user(), api::keys_in(method, &self.trail));
-            SlowRequest { name, remote, user, keys, stages, call }.warn();
+        self.count_end(took);
+
+        if took > self.observers.slow {
+            self.warn_slow(took);
         }
-        if let (Some(tracer), Some(context)) = (tracer, self.trace.take()) {
-            let (context, ended, stages) = (*context, SystemTime::now(), stages());
-            tracer.finish(FinishedCall { context, method, remote, code, ended, took, stages });
+
+        let Some(context) = self.trace.take() else { return };
+        if let Some(tracer) = &self.observers.tracer {
+            tracer.finish(FinishedCall {
+                context: *context,
+                method: &METHODS[self.method],
+                remote: self.remote,
+                code: self.code,
+                ended: SystemTime::now(),
+                took,
+                stages: self.stages(took),
+            });
         }
     }
 }

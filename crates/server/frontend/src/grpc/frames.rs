@@ -31,20 +31,24 @@ pub(crate) struct Frames<B> {
     check: Check,
     /// Bytes that have passed the check. They never end within a prefix.
     checked: Bytes,
-    /// The beginning of the current message, and the number of its bytes that are still to come.
+    /// The beginning of a message that spans several chunks.
     partial: BytesMut,
+    /// The number of bytes of that message that are still to come.
     missing: usize,
     upload: Upload,
 }
 
 /// Checks one request body.
 pub(crate) struct Check {
+    /// Maximum size of one message in bytes, before and after decompression.
     limit: usize,
     encoding: Encoding,
     shape: Shape,
     state: State,
+    /// The number of complete messages so far.
     messages: u64,
     stats: Arc<CallStats>,
+    /// Index of the method in `api::METHODS`.
     method: usize,
     /// An error found in the received data. The error is returned after the messages before it have
     /// been passed on.
@@ -60,8 +64,8 @@ enum State {
     Plain(usize),
     /// Inside a compressed message; holds the number of bytes still to come and the bytes received
     /// so far.
-    Packed { rest: usize, bytes: Vec<u8> },
-    /// After the only message of a unary call.
+    Compressed { missing: usize, bytes: Vec<u8> },
+    /// After the only message of a call without a request stream.
     Done,
 }
 
@@ -88,11 +92,14 @@ impl Check {
     /// Checks received bytes and returns the bytes that the method may read. An error in a message
     /// is reported only after the messages before it have been passed on.
     fn take(&mut self, mut data: Bytes) -> Result<Bytes, Error> {
+        // Usually a chunk consists of complete messages, and can be passed on without a copy.
         let whole = self.pass_whole(&data);
         if whole == data.len() || matches!(self.state, State::Done) {
             data.truncate(whole);
             return Ok(data);
         }
+
+        // A chunk that lies within one uncompressed message needs no copy either.
         if let State::Plain(missing) = &mut self.state
             && data.len() <= *missing
         {
@@ -102,11 +109,13 @@ impl Check {
             }
             return Ok(data);
         }
+
+        // Any other chunk is rewritten step by step, with its messages decompressed.
         let mut out = BytesMut::from(&data[..whole]);
         let mut rest = &data[whole..];
         while !rest.is_empty() && !matches!(self.state, State::Done) {
             match self.step(rest, &mut out) {
-                Ok(behind) => rest = behind,
+                Ok(unread) => rest = unread,
                 Err(refusal) if out.is_empty() => return Err(refusal),
                 Err(refusal) => {
                     self.refusal = Some(refusal);
@@ -120,6 +129,8 @@ impl Check {
     /// Returns how many bytes at the start of `data` are complete uncompressed messages, which need
     /// not be copied.
     fn pass_whole(&mut self, data: &[u8]) -> usize {
+        // A prefix is the compression flag, here 0, and four bytes of length. A message that is too
+        // large is left to `step`, which reports the error.
         let mut at = 0;
         while let State::Prefix(prefix) = &self.state
             && prefix.is_empty()
@@ -133,6 +144,7 @@ impl Check {
         at
     }
 
+    /// Consumes `data` up to the end of the current prefix or message, and returns the rest.
     fn step<'a>(&mut self, data: &'a [u8], out: &mut BytesMut) -> Result<&'a [u8], Error> {
         match &mut self.state {
             State::Prefix(prefix) => {
@@ -152,13 +164,13 @@ impl Check {
                 }
                 Ok(rest)
             }
-            State::Packed { rest: missing, bytes } => {
+            State::Compressed { missing, bytes } => {
                 let (head, rest) = data.split_at(data.len().min(*missing));
                 *missing -= head.len();
                 bytes.extend_from_slice(head);
                 if *missing == 0 {
-                    let packed = std::mem::take(bytes);
-                    self.unpack(&packed, out)?;
+                    let compressed = std::mem::take(bytes);
+                    self.decompress(&compressed, out)?;
                 }
                 Ok(rest)
             }
@@ -170,6 +182,8 @@ impl Check {
     fn begin(&mut self, prefix: [u8; PREFIX_BYTES], out: &mut BytesMut) -> Result<(), Error> {
         let [flag, length @ ..] = prefix;
         let length = self.length(length)?;
+
+        // An empty message must end here, because no further byte may come to drive `step`.
         match (flag, self.encoding) {
             (0, _) => {
                 out.extend_from_slice(&prefix);
@@ -180,9 +194,9 @@ impl Check {
                 }
             }
             (1, Encoding::Gzip) => {
-                self.state = State::Packed { rest: length, bytes: Vec::new() };
+                self.state = State::Compressed { missing: length, bytes: Vec::new() };
                 if length == 0 {
-                    self.unpack(&[], out)?;
+                    self.decompress(&[], out)?;
                 }
             }
             (1, Encoding::None) => {
@@ -193,6 +207,7 @@ impl Check {
         Ok(())
     }
 
+    /// Decodes the length in a prefix, and checks it against the limit.
     fn length(&self, bytes: [u8; 4]) -> Result<usize, Error> {
         let length = u32::from_be_bytes(bytes) as usize;
         if length > self.limit {
@@ -201,16 +216,18 @@ impl Check {
         Ok(length)
     }
 
-    fn unpack(&mut self, packed: &[u8], out: &mut BytesMut) -> Result<(), Error> {
-        let mut message = Vec::new();
+    /// Appends a complete compressed message to `out`, as if it had been sent uncompressed.
+    fn decompress(&mut self, compressed: &[u8], out: &mut BytesMut) -> Result<(), Error> {
         // Reading one byte more than allowed shows that the decompressed message is too large.
-        let room = self.limit as u64 + 1;
-        let read = GzDecoder::new(packed).take(room).read_to_end(&mut message);
+        let read_max_bytes = self.limit as u64 + 1;
+        let mut message = Vec::new();
+        let read = GzDecoder::new(compressed).take(read_max_bytes).read_to_end(&mut message);
         read.map_err(|error| Error::new(Internal, grpc_text::bad_compression(error)))?;
         if message.len() > self.limit {
             let text = grpc_text::too_large_decompressed(self.limit);
             return Err(Error::new(ResourceExhausted, text));
         }
+
         out.put_u8(0);
         out.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
         out.extend_from_slice(&message);
@@ -218,17 +235,17 @@ impl Check {
         Ok(())
     }
 
-    /// Handles the end of a message. `length` is the number of its bytes that have not been counted
-    /// yet.
-    fn ended(&mut self, length: usize) {
+    /// Handles the end of a message. `uncounted_bytes` is 0 if `begin` has counted its length.
+    fn ended(&mut self, uncounted_bytes: usize) {
         self.messages += 1;
-        self.stats.received_bytes(length);
+        self.stats.received_bytes(uncounted_bytes);
         self.stats.received(self.method);
-        self.state = if self.has_one() { State::Done } else { State::Prefix(Vec::new()) };
+
+        self.state = if self.expects_one() { State::Done } else { State::Prefix(Vec::new()) };
     }
 
     /// Whether the request consists of a single message, as in all calls without a request stream.
-    fn has_one(&self) -> bool {
+    fn expects_one(&self) -> bool {
         self.shape != Shape::BidiStream
     }
 
@@ -237,10 +254,12 @@ impl Check {
     fn end(&self) -> Result<(), Error> {
         match &self.state {
             State::Prefix(prefix) if prefix.is_empty() => {
-                let missing = self.has_one() && self.messages == 0;
-                if missing { Err(Error::new(Unknown, grpc_text::NO_MESSAGE)) } else { Ok(()) }
+                if self.expects_one() && self.messages == 0 {
+                    return Err(Error::new(Unknown, grpc_text::NO_MESSAGE));
+                }
+                Ok(())
             }
-            State::Prefix(_) | State::Plain(_) | State::Packed { .. } => match self.shape {
+            State::Prefix(_) | State::Plain(_) | State::Compressed { .. } => match self.shape {
                 Shape::Unary => Err(Error::new(Unknown, grpc_text::CUT_MESSAGE)),
                 Shape::ServerStream | Shape::BidiStream => {
                     Err(Error::new(Internal, grpc_text::CUT_MESSAGE))
@@ -253,29 +272,46 @@ impl Check {
 
 impl<B> Frames<B> {
     pub(crate) fn new(body: B, check: Check) -> Self {
-        let upload = if check.has_one() { Upload::default() } else { Upload::of_stream() };
+        let upload = if check.expects_one() { Upload::default() } else { Upload::of_stream() };
         Self { body, check, checked: Bytes::new(), partial: BytesMut::new(), missing: 0, upload }
     }
 
     /// Takes the next message out of the checked bytes, if it is complete. A message that has
     /// arrived in one chunk is not copied.
     fn next_message(&mut self) -> Option<Bytes> {
+        // Between messages, a prefix comes next. `checked` has either all of it or nothing.
         if self.missing == 0 {
             let &[_, length @ ..] = self.checked.first_chunk::<PREFIX_BYTES>()?;
             self.checked.advance(PREFIX_BYTES);
             self.missing = u32::from_be_bytes(length) as usize;
         }
+
         let part = self.checked.split_to(self.missing.min(self.checked.len()));
         self.missing -= part.len();
         if self.missing == 0 && self.partial.is_empty() {
             return Some(part);
         }
-        // An announced length alone must not cost memory.
+
+        // An announced length alone must not cost memory. So the buffer for the whole message is
+        // allocated only once that memory has been granted.
         if self.upload.is_reserved() {
             self.partial.reserve(part.len() + self.missing);
         }
         self.partial.extend_from_slice(&part);
-        (self.missing == 0).then(|| std::mem::take(&mut self.partial).freeze())
+
+        if self.missing > 0 {
+            return None;
+        }
+        Some(std::mem::take(&mut self.partial).freeze())
+    }
+
+    /// Returns the largest size that the message being received can have, or 0 between messages.
+    fn expected_bytes(&self) -> usize {
+        match self.check.state {
+            // The size after decompression is not announced.
+            State::Compressed { .. } => self.check.limit,
+            State::Prefix(_) | State::Plain(_) | State::Done => self.partial.len() + self.missing,
+        }
     }
 }
 
@@ -284,27 +320,30 @@ impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let refusal = loop {
+            // The messages before an error are passed on first.
             if let Some(message) = self.next_message() {
                 return Poll::Ready(Some(Ok(self.upload.finish(message))));
             }
             if let Some(refusal) = self.check.refusal.take() {
                 break refusal;
             }
-            let expected = match self.check.state {
-                State::Packed { .. } => self.check.limit,
-                _ => self.partial.len() + self.missing,
-            };
-            if expected > 0
-                && let Err(error) = ready!(self.upload.poll_reserve(expected, context))
-            {
-                break error.into();
+
+            // Read no more of a large message until there is memory for all of it.
+            let expected_bytes = self.expected_bytes();
+            if expected_bytes > 0 {
+                let reserved = ready!(self.upload.poll_reserve(expected_bytes, context));
+                if let Err(error) = reserved {
+                    break error.into();
+                }
             }
+
             let checked = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 Some(Ok(frame)) => {
                     let data = frame.into_data().unwrap_or_default();
                     self.upload.received(data.len());
                     self.check.take(data)
                 }
+                // A reset stream or a lost connection does not count as an invalid message.
                 Some(Err(_)) => return Poll::Ready(Some(Err(EtcdError::Canceled.into()))),
                 None => match self.check.end() {
                     Ok(()) => return Poll::Ready(None),
@@ -316,6 +355,7 @@ impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
                 Err(refusal) => break refusal,
             }
         };
+
         self.check.stats.broken(self.check.method);
         Poll::Ready(Some(Err(refusal)))
     }

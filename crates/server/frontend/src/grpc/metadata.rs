@@ -45,7 +45,9 @@ pub(super) fn count_version(
             std::str::from_utf8(value.as_bytes()).map_err(|_| EtcdError::InvalidClientAPIVersion)?
         }
     };
-    stats.version(if method.shape() == Shape::Unary { "unary" } else { "stream" }, version);
+
+    let kind = if method.shape() == Shape::Unary { "unary" } else { "stream" };
+    stats.version(kind, version);
     Ok(())
 }
 

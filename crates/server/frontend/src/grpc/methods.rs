@@ -20,10 +20,13 @@ pub(crate) fn find(path: &str) -> Found<'_> {
     let Some((service, name)) = path.strip_prefix('/').unwrap_or(path).rsplit_once('/') else {
         return Found::Malformed;
     };
-    let is_it = |method: &Method| method.name == name && method.service == service;
-    if let Some(index) = METHODS.iter().position(is_it) {
+
+    let is_named = |method: &Method| method.name == name && method.service == service;
+    if let Some(index) = METHODS.iter().position(is_named) {
         return Found::Method(index);
     }
+
+    // grpc-go has one error message for an unknown method, and another for an unknown service.
     if METHODS.iter().any(|method| method.service == service) {
         return Found::UnknownMethod { service, method: name };
     }

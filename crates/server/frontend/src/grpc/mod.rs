@@ -61,8 +61,9 @@ impl Grpc {
     pub fn new(api: Arc<Api>, options: &GrpcOptions) -> Self {
         let stats = Arc::new(CallStats::new(options.extensive_metrics));
         let slow = options.warning_unary_request_duration;
+        let observers = Arc::new(Observers { stats, slow, tracer: None });
         let gateway_calls = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
-        Self { api, observers: Arc::new(Observers { stats, slow, tracer: None }), gateway_calls }
+        Self { api, observers, gateway_calls }
     }
 
     /// Limits the open calls of the JSON gateway, `--max-concurrent-streams`. As in etcd, all its
@@ -93,19 +94,24 @@ impl Grpc {
         request: Request<RequestBody>,
         mut caller: Caller,
     ) -> Result<Accepted, Box<Response<Outgoing>>> {
-        let (headers, path) = (request.headers(), request.uri().path());
+        let headers = request.headers();
+        let path = request.uri().path();
+
         let preamble = preamble::read(request.method(), headers)
             .map_err(|refusal| without_body(refusal.into_response()))?;
         let index = match methods::find(path) {
             Found::Method(index) => index,
             unknown => {
-                let status = Status::unimplemented(text_of(unknown, path));
+                let status = Status::unimplemented(unknown_method_message(unknown, path));
                 return Err(without_body(status.into_http()).into());
             }
         };
         let method = &METHODS[index];
+
+        // The metrics are kept per method, so only from here on does a refused call count.
         let version = metadata::read_all(&mut caller, headers);
-        let (observers, trace) = (Arc::clone(&self.observers), self.observers.sample(headers));
+        let observers = Arc::clone(&self.observers);
+        let trace = self.observers.sample(headers);
         let reply = Reply {
             account: Account::open(observers, index, caller.address, trace),
             knows_3_6: metadata::knows_3_6(version),
@@ -114,8 +120,10 @@ impl Grpc {
         if let Err(error) = metadata::count_version(&self.observers.stats, method, version) {
             return Err(reply.response(Err(error.into())).into());
         }
+
         // If the deadline is too far away for the clock to represent, the call has none.
         let deadline = preamble.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+
         let limit = self.api.message_max_bytes();
         let check = Check::new(limit, preamble.encoding, method.shape(), self.stats(), index);
         let frames = Frames::new(request.into_body(), check);
@@ -123,6 +131,7 @@ impl Grpc {
             Shape::Unary => Requests::unary(frames),
             Shape::ServerStream | Shape::BidiStream => Requests::Many(Box::pin(frames)),
         };
+
         Ok(Accepted { call: self.api.begin(method, caller, deadline, requests), reply })
     }
 }
@@ -139,7 +148,7 @@ impl Accepted {
     #[inline]
     pub(crate) fn respond(self) -> impl Future<Output = Response<Outgoing>> {
         let Self { call, reply } = self;
-        reply.account.trail.follow(call.respond()).map(|response| reply.response(response))
+        reply.account.trail.follow(call.respond()).map(|result| reply.response(result))
     }
 }
 
@@ -147,17 +156,20 @@ impl Accepted {
 struct Reply {
     /// The call's metrics.
     account: Box<Account>,
+    /// Whether the client knows the error codes of etcd 3.6.
     knows_3_6: bool,
     /// `None` stands for `application/grpc`.
     content_type: Option<Box<HeaderValue>>,
 }
 
 impl Reply {
-    fn response(self, reply: Result<Output, Error>) -> Response<Outgoing> {
+    fn response(self, result: Result<Output, Error>) -> Response<Outgoing> {
         let Self { mut account, knows_3_6, content_type } = self;
-        let mut response = match reply {
-            Ok(reply) => {
-                let mut response = Response::new(Outgoing::new(reply, account));
+
+        let mut response = match result {
+            // The call is not over until its messages are sent, so the body takes the account.
+            Ok(output) => {
+                let mut response = Response::new(Outgoing::new(output, account));
                 *response.headers_mut() = HeaderMap::with_capacity(1);
                 response
             }
@@ -167,14 +179,15 @@ impl Reply {
                 without_body(status::status(error).into_http())
             }
         };
-        let plain = const { HeaderValue::from_static("application/grpc") };
-        let content_type = content_type.map_or(plain, |named| *named);
+
+        let default = const { HeaderValue::from_static("application/grpc") };
+        let content_type = content_type.map_or(default, |named| *named);
         response.headers_mut().insert(header::CONTENT_TYPE, content_type);
         response
     }
 }
 
-fn text_of(unknown: Found<'_>, path: &str) -> String {
+fn unknown_method_message(unknown: Found<'_>, path: &str) -> String {
     match unknown {
         Found::UnknownMethod { service, method } => grpc_text::unknown_method(service, method),
         Found::UnknownService(service) => grpc_text::unknown_service(service),

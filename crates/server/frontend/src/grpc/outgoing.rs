@@ -24,7 +24,7 @@ pub struct Outgoing {
     tail: Option<Bytes>,
     /// `None` after the trailers, and once the first bytes of a large response are sent.
     account: Option<Box<Account>>,
-    /// The latest large response.
+    /// Tracks the client's progress in reading the latest large response or batch.
     pub(crate) transfer: Option<Arc<Transfer>>,
 }
 
@@ -33,11 +33,15 @@ impl Outgoing {
         Self { response: Some(response), account: Some(account), ..Self::default() }
     }
 
+    /// Ends the call, and returns the trailers with its status.
     fn trailers(&mut self, error: Option<Error>) -> Result<Frame<Bytes>, Status> {
         let status = error.map(status);
+
+        // Nothing follows the trailers. Dropping the account counts the call as ended.
         if let Some(mut account) = std::mem::take(self).account {
             account.end_with(status.as_ref().map_or(Code::Ok, Status::code));
         }
+
         let mut trailers = HeaderMap::with_capacity(1);
         if let Some(status) = status {
             status.add_header(&mut trailers)?;
@@ -82,10 +86,12 @@ impl Body for Outgoing {
                 }
                 None
             }
+            // The trailers have been sent, or the status was in the headers.
             None if account.is_none() => return Poll::Ready(None),
             None => None,
         };
-        Poll::Ready(Some(match (batch, account) {
+
+        let frame = match (batch, account) {
             (Some(Ok(batch)), Some(account)) => {
                 *transfer = batch.memory().and_then(|memory| memory.transfer());
                 account.sent(batch.count(), batch.encoded_len());
@@ -93,8 +99,10 @@ impl Body for Outgoing {
                 *tail = rest;
                 Ok(Frame::data(chunk))
             }
-            (end, _) => self.trailers(end.and_then(Result::err)),
-        }))
+            (Some(Err(error)), _) => self.trailers(Some(error)),
+            (None, _) | (Some(Ok(_)), None) => self.trailers(None),
+        };
+        Poll::Ready(Some(frame))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -102,11 +110,12 @@ impl Body for Outgoing {
     }
 }
 
-/// Percent-encodes the status message in the headers like grpc-go, which escapes more characters
-/// than tonic.
+/// Percent-encodes the status message in the headers like grpc-go, which escapes only `%` and the
+/// bytes outside printable ASCII. tonic also escapes spaces, quotes and other punctuation.
 pub(super) fn escape_like_go(headers: &mut HeaderMap) {
     const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
     let Some(message) = headers.get_mut("grpc-message") else { return };
+
     let decoded: Vec<u8> = percent_decode(message.as_bytes()).collect();
     let escaped: String = percent_encode(&decoded, ESCAPED).collect();
     if let Ok(value) = HeaderValue::from_str(&escaped) {

@@ -53,11 +53,13 @@ impl Refusal {
 /// Checks the headers of a gRPC call in the same order as grpc-go.
 pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Refusal> {
     let [content_type, timeout_text, encoding] = first_values(headers);
+
     let content_type = String::from_utf8_lossy(content_type.unwrap_or_default());
     let Some(subtype) = subtype(&content_type) else {
         let status = Status::invalid_argument(grpc_text::bad_content_type(&content_type));
         return Err(Refusal::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, status));
     };
+
     let timeout = match timeout_text {
         None => None,
         Some(value) => match timeout(&String::from_utf8_lossy(value)) {
@@ -68,10 +70,13 @@ pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Ref
             }
         },
     };
+
     if method != Method::POST {
         let status = Status::internal(grpc_text::not_post(method.as_str()));
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, status));
     }
+
+    // The remaining errors are failures of a well-formed call, so their HTTP status is 200.
     if timeout == Some(Duration::ZERO) {
         let status = Status::deadline_exceeded(grpc_text::DEADLINE_EXCEEDED);
         return Err(Refusal::new(StatusCode::OK, status));
@@ -84,6 +89,7 @@ pub(crate) fn read(method: &Method, headers: &HeaderMap) -> Result<Preamble, Ref
             return Err(Refusal::new(StatusCode::OK, Status::unimplemented(text)));
         }
     };
+
     Ok(Preamble { content_type: response_type(subtype), timeout, encoding })
 }
 
@@ -110,9 +116,12 @@ fn subtype(content_type: &str) -> Option<&str> {
     if rest.is_empty() { Some("") } else { rest.strip_prefix(['+', ';']) }
 }
 
+/// Returns the content type of the response, which repeats the subtype of the request.
 fn response_type(subtype: &str) -> Option<HeaderValue> {
-    let named = Some(subtype).filter(|subtype| !subtype.is_empty())?;
-    HeaderValue::from_str(&format!("{CONTENT_TYPE}+{named}")).ok()
+    if subtype.is_empty() {
+        return None;
+    }
+    HeaderValue::from_str(&format!("{CONTENT_TYPE}+{subtype}")).ok()
 }
 
 /// Parses the timeout of a gRPC call: up to eight digits and a unit.
@@ -123,11 +132,9 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     if text.len() > 9 {
         return Err(format!("transport: timeout string is too long: {text:?}"));
     }
+
     let unit: fn(u64) -> Duration = match text.as_bytes()[text.len() - 1] {
-        b'H' => |hours| match hours > HOURS_MAX {
-            true => Duration::from_nanos(i64::MAX as u64),
-            false => Duration::from_secs(hours * 3600),
-        },
+        b'H' => from_hours,
         b'M' => |minutes| Duration::from_secs(minutes * 60),
         b'S' => Duration::from_secs,
         b'm' => Duration::from_millis,
@@ -135,12 +142,22 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
         b'n' => Duration::from_nanos,
         _ => return Err(format!("transport: timeout unit is not recognized: {text:?}")),
     };
+
+    // `parse` alone would accept a leading `+`, which Go refuses.
     let digits = &text[..text.len() - 1];
-    let number = Some(digits).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
-    match number.and_then(|digits| digits.parse().ok()) {
-        Some(number) => Ok(unit(number)),
-        None => Err(format!("strconv.ParseUint: parsing {digits:?}: invalid syntax")),
+    if digits.bytes().all(|byte| byte.is_ascii_digit())
+        && let Ok(number) = digits.parse()
+    {
+        return Ok(unit(number));
     }
+    Err(format!("strconv.ParseUint: parsing {digits:?}: invalid syntax"))
+}
+
+fn from_hours(hours: u64) -> Duration {
+    if hours > HOURS_MAX {
+        return Duration::from_nanos(i64::MAX as u64);
+    }
+    Duration::from_secs(hours * 3600)
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ pub struct CallStats {
     /// Number of calls by kind, from clients whose versions are not counted separately.
     other_versions: [VersionStats; KINDS.len()],
     /// Whether durations are recorded, as `--metrics=extensive` requests.
-    times: bool,
+    keeps_times: bool,
 }
 
 /// The number of calls of one kind from clients of one API version. The first call sets the kind
@@ -52,14 +52,16 @@ struct VersionStats {
 
 impl VersionStats {
     fn is_of(&self, kind: &'static str, version: &str) -> bool {
-        let named = self.name.get();
-        named.is_some_and(|(of, name)| *of == kind && name == version)
+        let Some((own_kind, own_version)) = self.name.get() else { return false };
+        *own_kind == kind && own_version == version
     }
 
-    /// Claims a free entry for a kind and a version. Returns false if another call has just claimed
-    /// the entry for a different kind or version.
-    fn take(&self, kind: &'static str, version: &str) -> bool {
-        self.name.set((kind, version.to_owned())).is_ok() || self.is_of(kind, version)
+    /// Claims this entry for a kind and a version, unless it has been claimed already.
+    fn claim_if_free(&self, kind: &'static str, version: &str) {
+        if self.name.get().is_none() {
+            // This fails if another call has just claimed the entry.
+            drop(self.name.set((kind, version.to_owned())));
+        }
     }
 }
 
@@ -85,7 +87,7 @@ pub(crate) struct Times {
 }
 
 impl CallStats {
-    pub(crate) fn new(times: bool) -> Self {
+    pub(crate) fn new(keeps_times: bool) -> Self {
         Self {
             methods: METHODS.iter().map(|_| MethodStats::default()).collect(),
             read_txns: RequestTimes::default(),
@@ -96,7 +98,7 @@ impl CallStats {
                 name: (kind, OTHER.to_owned()).into(),
                 calls: AtomicU64::new(0),
             }),
-            times,
+            keeps_times,
         }
     }
 
@@ -125,7 +127,8 @@ impl CallStats {
     pub(crate) fn handled(&self, method: usize, code: tonic::Code, took: Duration) {
         let stats = &self.methods[method];
         add(&stats.handled[code as usize], 1);
-        if self.times {
+
+        if self.keeps_times {
             let millis = took.as_micros().div_ceil(1000);
             let bucket = BOUNDS_MS.iter().position(|bound| millis <= u128::from(*bound));
             add(&stats.times.buckets[bucket.unwrap_or(BOUNDS_MS.len())], 1);
@@ -135,14 +138,16 @@ impl CallStats {
 
     /// Counts a call by its kind (one of `KINDS`) and the API version that its client names.
     pub(crate) fn version(&self, kind: &'static str, version: &str) {
-        let named = if version == OTHER { &[] } else { &*self.versions };
-        for stats in named {
-            let is_mine = stats.is_of(kind, version)
-                || (stats.name.get().is_none() && stats.take(kind, version));
-            if is_mine {
-                return add(&stats.calls, 1);
+        // A version that is literally `other` gets no entry, or two rows would have the same labels.
+        if version != OTHER {
+            for stats in &self.versions {
+                stats.claim_if_free(kind, version);
+                if stats.is_of(kind, version) {
+                    return add(&stats.calls, 1);
+                }
             }
         }
+
         let other = self.other_versions.iter().find(|other| other.is_of(kind, OTHER));
         if let Some(other) = other {
             add(&other.calls, 1);
@@ -154,7 +159,7 @@ impl CallStats {
     }
 
     pub(crate) fn keeps_times(&self) -> bool {
-        self.times
+        self.keeps_times
     }
 
     /// Number of message bytes received and sent.
@@ -162,14 +167,18 @@ impl CallStats {
         (value(&self.received_bytes), value(&self.sent_bytes))
     }
 
+    /// Returns the kind, the client API version and the number of calls, for each combination that
+    /// has occurred, in sorted order.
     pub(crate) fn versions(&self) -> Vec<(&'static str, String, u64)> {
-        let counted = self.versions.iter().chain(&self.other_versions);
-        let row = |stats: &VersionStats| {
-            let (kind, version) = stats.name.get()?;
+        let mut rows = Vec::new();
+        for stats in self.versions.iter().chain(&self.other_versions) {
+            let Some((kind, version)) = stats.name.get() else { continue };
             let calls = value(&stats.calls);
-            (calls > 0).then(|| (*kind, version.clone(), calls))
-        };
-        let mut rows: Vec<_> = counted.filter_map(row).collect();
+            if calls > 0 {
+                rows.push((*kind, version.clone(), calls));
+            }
+        }
+
         rows.sort();
         rows
     }

@@ -16,5 +16,6 @@ pub(super) fn status(error: Error) -> Status {
 /// differ.
 pub(crate) fn before_3_6(error: Error) -> Error {
     let known = EtcdError::ALL.iter().find(|known| known.text() == error.message);
-    Error { code: known.and_then(|known| known.code_before_3_6()).unwrap_or(error.code), ..error }
+    let old_code = known.and_then(|known| known.code_before_3_6());
+    Error { code: old_code.unwrap_or(error.code), ..error }
 }
