@@ -53,6 +53,7 @@ pub fn gateway_messages(chunks: Vec<Bytes>, method: usize, limit: usize) -> Opti
     if METHODS.get(method)?.gateway_paths.is_empty() {
         return None;
     }
+
     let mut splitter = Splitter::new(stream::iter(chunks).map(Ok).boxed(), limit);
     let mut messages = Vec::new();
     while let Some(text) = splitter.next().now_or_never()?.ok()? {

@@ -31,7 +31,7 @@ use types::{EtcdError, grpc_text};
 use crate::grpc::{Grpc, metadata, preamble};
 use crate::http::{Access, Preflight, preflight};
 use crate::router::ReplyBody;
-use exchange::Exchange;
+use exchange::{Chunk, Exchange};
 
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
 
@@ -52,6 +52,7 @@ pub(crate) async fn respond(
         Preflight::Route(path) => path,
         Preflight::Done(reply) => return reply.map(ReplyBody::from),
     };
+
     let reply = match route(grpc, caller, &parts, &path) {
         Ok(exchange) if websocket::is_requested(&parts) => {
             websocket::accept(exchange, access, &parts)
@@ -70,6 +71,7 @@ fn route(grpc: &Grpc, mut caller: Caller, parts: &Parts, path: &str) -> Result<E
     let path = method_path(path).unwrap_or_default();
     let index = METHODS.iter().position(|method| method.gateway_paths.contains(&path));
     let index = index.ok_or(Error::new(GrpcCode::NotFound, "Not Found"))?;
+
     caller.wants_json = true;
     let mut deadline = None;
     for (name, value) in &parts.headers {
@@ -83,9 +85,16 @@ fn route(grpc: &Grpc, mut caller: Caller, parts: &Parts, path: &str) -> Result<E
             metadata::read(&mut caller, name, value);
         }
     }
-    let (observers, trace) = (grpc.observers.clone(), grpc.observers.sample(&parts.headers));
-    let calls = grpc.gateway_calls.clone();
-    Ok(Exchange { api: grpc.api.clone(), calls, observers, trace, index, caller, deadline })
+
+    Ok(Exchange {
+        api: grpc.api.clone(),
+        calls: grpc.gateway_calls.clone(),
+        observers: grpc.observers.clone(),
+        trace: grpc.observers.sample(&parts.headers),
+        index,
+        caller,
+        deadline,
+    })
 }
 
 /// Handles a POST. The HTTP status is that of the first response, so the headers wait for it.
@@ -95,8 +104,9 @@ async fn post(
     body: DrainedBody<RequestBody>,
 ) -> Response<ReplyBody> {
     let method = &METHODS[exchange.index];
-    // hyper notices a disconnect only while it reads the body. Dropping `reading` signals that the
-    // body has been read.
+
+    // hyper notices a disconnect only while it reads the body. After that, a call that may wait for
+    // ever must watch the client itself. Dropping `reading` signals that the body has been read.
     let (reading, read) = oneshot::channel::<()>();
     let length = http_body::Body::size_hint(&body).upper();
     let chunks = body.into_data_stream().map(move |chunk| {
@@ -104,33 +114,54 @@ async fn post(
         chunk.map_err(|_| invalid(grpc_text::CUT_MESSAGE.to_owned()))
     });
     let disconnected = async move {
-        let Some(client) = client.filter(|_| method.is_open_ended()) else {
-            return pending().await;
-        };
-        drop(read.await);
-        poll_fn(|context| client.poll_disconnected(context)).await;
+        match client {
+            Some(client) if method.is_open_ended() => {
+                drop(read.await);
+                poll_fn(|context| client.poll_disconnected(context)).await;
+            }
+            _ => pending().await,
+        }
     };
+
     let mut responses = exchange.start(chunks.boxed(), length).take_until(disconnected.boxed());
     let shape = method.shape();
     let first = match responses.next().await {
+        // A unary call, such as a lock, ends without a response if its client disconnects.
         None if shape == Shape::Unary => Some(Err(EtcdError::Canceled.into())),
         first => first,
     };
-    let is_partial = matches!(&first, Some(Ok(chunk)) if !chunk.is_last);
-    let mut reply = match first.transpose() {
-        Ok(chunk) => reply::json(StatusCode::OK, chunk.map(|it| it.text).unwrap_or_default()),
-        Err(error) => reply::json(json::http_status(&error), json::error(shape, &error)),
+
+    let is_complete = match &first {
+        None => true,
+        Some(Ok(chunk)) => shape == Shape::Unary && chunk.is_last,
+        Some(Err(_)) => shape == Shape::Unary,
     };
-    reply.headers_mut().insert(GRPC_CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    reply::add_cors(reply.headers_mut());
-    if (shape == Shape::Unary && !is_partial) || reply.body().is_empty() {
+    let reply = first_reply(shape, first);
+    if is_complete {
         return reply.map(ReplyBody::from);
     }
+
+    // It is too late for an error status. A stream reports an error in a line of its own, but a
+    // partly sent unary response can only be aborted.
     let rest = responses.map(move |chunk| match chunk {
         Err(error) if shape != Shape::Unary => Ok(json::error(shape, &error)),
         chunk => Ok(chunk?.text),
     });
     reply.map(|first: Bytes| ReplyBody::Chunks(stream::iter([Ok(first)]).chain(rest).boxed()))
+}
+
+/// Returns the status, the headers and the first chunk of the body. `first` is `None` for a stream
+/// that has ended without a response.
+fn first_reply(shape: Shape, first: Option<Result<Chunk, Error>>) -> Reply {
+    let mut reply = match first {
+        None => reply::json(StatusCode::OK, Bytes::new()),
+        Some(Ok(chunk)) => reply::json(StatusCode::OK, chunk.text),
+        Some(Err(error)) => reply::json(json::http_status(&error), json::error(shape, &error)),
+    };
+
+    reply.headers_mut().insert(GRPC_CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    reply::add_cors(reply.headers_mut());
+    reply
 }
 
 fn refusal(error: &Error) -> Reply {

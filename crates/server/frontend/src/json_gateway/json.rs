@@ -38,7 +38,8 @@ pub(super) fn response(index: usize, encoded: Bytes) -> Result<Bytes, Error> {
         Shape::Unary => ("", ""),
         Shape::ServerStream | Shape::BidiStream => (r#"{"result":"#, "}\n"),
     };
-    // Base64 adds a third. A buffer that has to grow would double.
+
+    // Base64 adds a third. Reserve more than that, because a buffer that has to grow would double.
     let mut text = Vec::with_capacity(encoded.len() + encoded.len() / 2);
     text.extend_from_slice(before.as_bytes());
     push_message(&mut text, descriptor(index).output(), encoded)?;
@@ -58,10 +59,13 @@ pub(super) fn push_message(
 
 /// Writes an error with the fields of both etcd 3.5 and 3.7.
 pub(super) fn error(shape: Shape, error: &Error) -> Bytes {
-    let (code, message) = (error.code as u8, Value::from(&*error.message));
+    let code = error.code as u8;
+    let message = Value::from(&*error.message);
     if shape == Shape::Unary {
         return format!(r#"{{"error":{message},"code":{code},"message":{message}}}"#).into();
     }
+
+    // In a stream, the error is a line with the field `error` instead of `result`.
     let status = http_status(error);
     let fields = serde_json::json!({
         "code": code,

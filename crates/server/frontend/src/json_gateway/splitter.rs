@@ -20,8 +20,9 @@ pub(crate) struct Splitter {
     chunks: Option<Texts>,
     /// The rest of the last chunk.
     unread: Bytes,
+    /// Maximum size of one object in bytes.
     limit: usize,
-    /// The maximum size that an object can have.
+    /// The size for which a large object reserves memory: `limit`, or the length of a shorter body.
     expected: usize,
     /// The caller must finish it after each object.
     pub(super) upload: Upload,
@@ -58,11 +59,15 @@ impl Splitter {
     /// Returns the text of the next object. Its syntax is checked only as far as needed to find
     /// its end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        let (mut scan, mut text) = (Scan::default(), BytesMut::new());
+        let mut scan = Scan::default();
+        let mut text = BytesMut::new();
+
         while self.fill().await? {
+            // White space between objects does not count towards the limit.
             if text.is_empty() {
                 self.unread.advance(self.unread.len() - self.unread.trim_ascii_start().len());
             }
+
             let end = scan.find_end(&self.unread)?;
             text.extend_from_slice(&self.unread.split_to(end.unwrap_or(self.unread.len())));
             if text.len() > self.limit {
@@ -71,10 +76,14 @@ impl Splitter {
             if end.is_some() {
                 return Ok(Some(text.freeze()));
             }
+
+            // JSON announces no length, so a large object reserves memory for the worst case.
             if text.len() > limits::REQUEST_SMALL_BYTES {
                 self.upload.reserve(self.expected).await?;
             }
         }
+
+        // The body has ended, which is an error unless it has ended between objects.
         match text.trim_ascii() {
             [] => Ok(None),
             [b'{', ..] => Err(invalid(grpc_text::CUT_MESSAGE.to_owned())),
@@ -116,15 +125,19 @@ impl Scan {
     fn find_end(&mut self, bytes: &[u8]) -> Result<Option<usize>, Error> {
         for (at, byte) in bytes.iter().enumerate() {
             match byte {
+                // `null` in place of an object has no closing brace, so count its letters.
                 _ if self.depth == 0 && !self.in_string && *byte == NULL[self.null_bytes] => {
                     self.null_bytes += 1;
                     if self.null_bytes == NULL.len() {
                         return Ok(Some(at + 1));
                     }
                 }
+
+                // Brackets within a string do not count, and an escaped quote does not end it.
                 _ if self.is_escaped => self.is_escaped = false,
                 b'"' => self.in_string = !self.in_string,
                 _ if self.in_string => self.is_escaped = *byte == b'\\',
+
                 b'{' | b'[' if self.depth == DEPTH_MAX => {
                     return Err(invalid(format!(
                         "the request is nested more than {DEPTH_MAX} levels deep"
