@@ -15,13 +15,18 @@ const SEMICOLON: &str = "invalid semicolon separator in query";
 /// otherwise the one for the first malformed escape.
 pub(crate) fn each(query: &[u8], mut take: impl FnMut(String, String)) -> Result<(), String> {
     let mut bad_escape = None;
-    let mut semicolon = false;
+    let mut has_semicolon = false;
+
     let mut start = 0;
-    let ends = memchr::memchr_iter(b'&', query).chain([query.len()]);
-    let pairs = ends.map(|end| &query[std::mem::replace(&mut start, end + 1)..end]);
-    for pair in pairs.filter(|pair| !pair.is_empty()) {
+    for end in memchr::memchr_iter(b'&', query).chain([query.len()]) {
+        let pair = &query[start..end];
+        start = end + 1;
+
+        if pair.is_empty() {
+            continue;
+        }
         if memchr::memchr(b';', pair).is_some() {
-            semicolon = true;
+            has_semicolon = true;
             continue;
         }
         match parse_pair(pair) {
@@ -29,10 +34,14 @@ pub(crate) fn each(query: &[u8], mut take: impl FnMut(String, String)) -> Result
             Err(escape) => bad_escape = bad_escape.or(Some(escape)),
         }
     }
-    if semicolon {
+
+    if has_semicolon {
         return Err(SEMICOLON.to_owned());
     }
-    bad_escape.map_or(Ok(()), |escape| Err(format!("invalid URL escape {}", quote(escape))))
+    if let Some(escape) = bad_escape {
+        return Err(format!("invalid URL escape {}", quote(escape)));
+    }
+    Ok(())
 }
 
 /// Returns all values of the parameter `wanted`, even if other parameters cannot be parsed.
@@ -48,14 +57,17 @@ pub(crate) fn values(query: Option<&str>, wanted: &str) -> Vec<String> {
     found
 }
 
+/// Decodes `name=value` or a bare `name`. The error is the malformed escape.
 fn parse_pair(pair: &[u8]) -> Result<(String, String), &[u8]> {
     let equals = pair.iter().position(|byte| *byte == b'=');
     let (name, value) = match equals {
         Some(at) => (&pair[..at], &pair[at + 1..]),
         None => (pair, &b""[..]),
     };
+
     let name = unescape(name, Plus::Space)?;
-    Ok((text(name), text(unescape(value, Plus::Space)?)))
+    let value = unescape(value, Plus::Space)?;
+    Ok((text(name), text(value)))
 }
 
 #[cfg(test)]

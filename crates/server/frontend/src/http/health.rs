@@ -15,15 +15,19 @@ use super::metrics::Metrics;
 pub(crate) async fn health(member: &impl Member, metrics: &Metrics, parts: &Parts) -> Reply {
     let query = parts.uri.query();
     let excluded = form::values(query, "exclude");
-    let serializable = form::values(query, "serializable").first().is_some_and(|v| v == "true");
+    let serializable =
+        form::values(query, "serializable").first().is_some_and(|value| value == "true");
+
     let reason = match alarm_reason(&member.alarms().await, &excluded) {
         Some(reason) => Some(reason.to_owned()),
+        // A serializable check asks only about this member, which can read without a leader.
         None if !serializable && member.leader().is_none() => Some("RAFT NO LEADER".to_owned()),
         None => {
             let read = read(member, serializable).await;
             read.err().map(|error| format!("RANGE ERROR:{error}"))
         }
     };
+
     metrics.count_health(reason.is_none());
     match reason {
         None => reply::text(StatusCode::OK, health_body("true", "")),
@@ -80,17 +84,20 @@ impl Check {
     }
 
     async fn run(self, member: &impl Member) -> Result<(), String> {
-        let corrupt = AlarmType::Corrupt as i32;
         match self {
-            Self::DataCorruption
-                if member.alarms().await.iter().any(|alarm| alarm.alarm == corrupt) =>
-            {
-                Err("alarm activated: CORRUPT".to_owned())
+            Self::DataCorruption => {
+                let alarms = member.alarms().await;
+                if alarms.iter().any(|alarm| alarm.alarm == AlarmType::Corrupt as i32) {
+                    return Err("alarm activated: CORRUPT".to_owned());
+                }
+                Ok(())
             }
-            Self::NonLearner if member.is_restricted_learner() => {
-                Err("not supported for learner".to_owned())
+            Self::NonLearner => {
+                if member.is_restricted_learner() {
+                    return Err("not supported for learner".to_owned());
+                }
+                Ok(())
             }
-            Self::DataCorruption | Self::NonLearner => Ok(()),
             Self::SerializableRead => read(member, true).await.map_err(|error| error.to_string()),
             Self::LinearizableRead => match member.why_unready() {
                 Some(reason) => Err(reason),
@@ -126,6 +133,8 @@ impl Probe {
         if rest.is_empty() {
             return Some(Self { kind, checks, excludes: true });
         }
+
+        // A path such as `/readyz/non_learner` selects a single check.
         let name = rest.strip_prefix('/')?;
         let at = checks.iter().position(|check| check.name() == name)?;
         Some(Self { kind, checks: &checks[at..=at], excludes: false })
@@ -141,6 +150,8 @@ impl Probe {
         let query = parts.uri.query();
         let excluded = if self.excludes { form::values(query, "exclude") } else { Vec::new() };
         warn_unknown(self.checks, &excluded);
+
+        // A failure does not stop the other checks, so that the response lists all problems.
         let mut lines = String::new();
         let mut healthy = true;
         for check in self.checks {
@@ -155,6 +166,7 @@ impl Probe {
         if !healthy {
             return reply::error(StatusCode::SERVICE_UNAVAILABLE, &lines);
         }
+
         let is_verbose = !form::values(query, "verbose").is_empty();
         if !is_verbose {
             lines.clear();

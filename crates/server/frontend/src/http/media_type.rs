@@ -13,12 +13,18 @@ const BAD_PARAMETER: &str = "mime: invalid media parameter";
 /// # Errors
 /// Go's error message for a malformed header.
 pub(crate) fn is_form(content_type: &[u8]) -> Result<bool, &'static str> {
-    if content_type.is_empty() || content_type == FORM.as_bytes() {
-        return Ok(!content_type.is_empty());
+    if content_type.is_empty() {
+        return Ok(false);
     }
+    // The usual header needs no parsing.
+    if content_type == FORM.as_bytes() {
+        return Ok(true);
+    }
+
     let end = content_type.iter().position(|byte| *byte == b';').unwrap_or(content_type.len());
     let (kind, parameters) = content_type.split_at(end);
     let kind = kind.trim_ascii().to_ascii_lowercase();
+
     check_kind(&kind)?;
     check_parameters(parameters)?;
     Ok(kind == FORM.as_bytes())
@@ -29,10 +35,13 @@ fn check_kind(kind: &[u8]) -> Result<(), &'static str> {
     if main.is_empty() {
         return Err("mime: no media type");
     }
+
+    // Go accepts a type without a subtype.
     let Some((slash, rest)) = rest.split_first() else { return Ok(()) };
     if *slash != b'/' {
         return Err("mime: expected slash after first token");
     }
+
     let (sub, rest) = split_token(rest);
     if sub.is_empty() {
         return Err("mime: expected token after slash");
@@ -43,15 +52,18 @@ fn check_kind(kind: &[u8]) -> Result<(), &'static str> {
 fn check_parameters(mut rest: &[u8]) -> Result<(), &'static str> {
     let mut seen = BTreeSet::new();
     loop {
+        // Go accepts one trailing semicolon.
         rest = rest.trim_ascii_start();
         if rest.is_empty() || rest.trim_ascii() == b";" {
             return Ok(());
         }
-        let (name, behind) = parameter(rest).ok_or(BAD_PARAMETER)?;
-        if !seen.insert(name) {
+
+        let (name, after) = parameter(rest).ok_or(BAD_PARAMETER)?;
+        let is_new = seen.insert(name);
+        if !is_new {
             return Err("mime: duplicate parameter name");
         }
-        rest = behind;
+        rest = after;
     }
 }
 
@@ -62,15 +74,18 @@ fn parameter(rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     if name.is_empty() {
         return None;
     }
+
     let rest = rest.trim_ascii_start().strip_prefix(b"=")?.trim_ascii_start();
-    Some((name.to_ascii_lowercase(), behind_value(rest)?))
+    Some((name.to_ascii_lowercase(), skip_value(rest)?))
 }
 
-fn behind_value(rest: &[u8]) -> Option<&[u8]> {
+/// Returns what follows a token or a quoted string, or `None` if `rest` begins with neither.
+fn skip_value(rest: &[u8]) -> Option<&[u8]> {
     let Some(quoted) = rest.strip_prefix(b"\"") else {
         let (token, rest) = split_token(rest);
         return (!token.is_empty()).then_some(rest);
     };
+
     let mut at = 0;
     while let Some(byte) = quoted.get(at) {
         at += 1;

@@ -148,8 +148,10 @@ impl Member for Handle {
     }
 
     fn own_stats(&self) -> OwnStats {
-        let (leadership, transport) = (self.leadership(), self.transport());
+        let leadership = self.leadership();
+        let transport = self.transport();
         let name = self.membership().members.get(&self.local()).map(|member| member.name.clone());
+
         OwnStats {
             name: name.unwrap_or_default(),
             id: self.local(),
@@ -175,7 +177,8 @@ impl Member for Handle {
 
     async fn store_stats(&self) -> (Stats, u64) {
         let watchers = u64::try_from(self.v2_watchers()).unwrap_or(u64::MAX);
-        (self.with_machine(|machine| machine.v2().stats()).await, watchers)
+        let stats = self.with_machine(|machine| machine.v2().stats()).await;
+        (stats, watchers)
     }
 
     async fn v2_index(&self) -> u64 {
@@ -219,9 +222,11 @@ impl Member for Handle {
     }
 
     fn v2_event_bodies(&self) -> EventBodies {
-        let (handle, client) = (self.clone(), self.client());
+        let handle = self.clone();
+        let client = self.client();
         Box::new(move |delivery| {
-            let (handle, client) = (handle.clone(), client.clone());
+            let handle = handle.clone();
+            let client = client.clone();
             Box::pin(async move { handle.v2_event_body(&client, delivery).await })
         })
     }

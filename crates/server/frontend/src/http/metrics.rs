@@ -35,17 +35,21 @@ pub(crate) use self::readings::Readings;
 /// Content type of the Prometheus text format.
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The counters of the HTTP endpoints, and a registry for metrics of other parts of the server.
+/// The counters of the HTTP endpoints, and the sources of metrics from other parts of the server.
 pub struct Metrics {
     sources: Mutex<Vec<Source>>,
+    /// Holds all the counters below.
     registry: Registry,
+
     health_success: IntCounter,
     health_failures: IntCounter,
     check_state: GaugeVec,
     checks_total: IntCounterVec,
+
     v2_received: IntCounterVec,
     v2_failed: IntCounterVec,
     v2_successful: HistogramVec,
+
     scrapes: IntCounterVec,
     scrapes_under_way: IntGauge,
 }
@@ -54,21 +58,24 @@ type Source = Box<dyn Fn(&mut Families) + Send>;
 
 /// HTTP status codes for which the scrape counter exists from the start, as in etcd.
 const SCRAPE_CODES: [u16; 3] = [200, 500, 503];
-/// Buckets of `etcd_http_successful_duration_seconds`: 0.5 ms to 2 s.
+/// Buckets of `etcd_http_successful_duration_seconds`: the first bound in seconds, the factor, and
+/// their number. They reach from 0.5 ms to 2 s.
 const V2_BOUNDS: (f64, f64, usize) = (0.0005, 2.0, 13);
 
 /// A request for `/metrics` in progress.
-pub(crate) struct Scrape<'a>(&'a Metrics);
+pub(crate) struct Scrape<'a> {
+    metrics: &'a Metrics,
+}
 
 impl Drop for Scrape<'_> {
     fn drop(&mut self) {
-        self.0.scrapes_under_way.dec();
+        self.metrics.scrapes_under_way.dec();
     }
 }
 
 impl Scrape<'_> {
     pub(crate) fn done(self, code: u16) {
-        self.0.scrapes.with_label_values(&[code.to_string().as_str()]).inc();
+        self.metrics.scrapes.with_label_values(&[code.to_string().as_str()]).inc();
     }
 }
 
@@ -87,6 +94,7 @@ impl Metrics {
     pub fn new() -> Self {
         let registry = Registry::new();
         let all = &registry;
+
         let scrapes = labelled_counter(
             all,
             "promhttp_metric_handler_requests_total",
@@ -96,6 +104,7 @@ impl Metrics {
         for code in SCRAPE_CODES {
             let _shown_at_zero = scrapes.with_label_values(&[code.to_string().as_str()]);
         }
+
         Self {
             health_success: counter(
                 all,
@@ -149,9 +158,8 @@ impl Metrics {
         }
     }
 
-    /// The registry for metrics of other parts of the server.
-    #[must_use]
-    pub fn registry(&self) -> &Registry {
+    #[cfg(test)]
+    pub(super) fn registry(&self) -> &Registry {
         &self.registry
     }
 
@@ -162,12 +170,17 @@ impl Metrics {
     }
 
     pub(crate) fn count_health(&self, is_healthy: bool) {
-        if is_healthy { &self.health_success } else { &self.health_failures }.inc();
+        if is_healthy {
+            self.health_success.inc();
+        } else {
+            self.health_failures.inc();
+        }
     }
 
     pub(crate) fn count_check(&self, kind: &str, name: &str, is_ok: bool) {
         let state: Gauge = self.check_state.with_label_values(&[kind, name]);
         state.set(f64::from(u8::from(is_ok)));
+
         let status = if is_ok { "success" } else { "error" };
         self.checks_total.with_label_values(&[kind, name, status]).inc();
     }
@@ -187,7 +200,7 @@ impl Metrics {
 
     pub(crate) fn begin_scrape(&self) -> Scrape<'_> {
         self.scrapes_under_way.inc();
-        Scrape(self)
+        Scrape { metrics: self }
     }
 
     /// Returns all metrics in the Prometheus text format, sorted by name.
@@ -212,9 +225,11 @@ impl Metrics {
         for source in &*self.sources.lock() {
             source(&mut families);
         }
+
         let mut all = families.finish();
         all.extend(self.registry.gather());
         all.sort_by(|a, b| a.name().cmp(b.name()));
+
         let mut text = Vec::new();
         TextEncoder::new().encode(&all, &mut text)?;
         Ok(text)

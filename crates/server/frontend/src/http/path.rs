@@ -42,15 +42,18 @@ pub(crate) fn clean(path: &str) -> Cow<'_, str> {
 /// the query of the request.
 pub(crate) fn location(raw: &str, query: Option<&str>) -> String {
     let mut out: String = percent_encode(&clean_bytes(raw), ESCAPED).collect();
-    if let Some(query) = query.filter(|query| !query.is_empty()) {
-        out.push('?');
-        for &byte in query.as_bytes() {
-            if byte.is_ascii() {
-                out.push(char::from(byte));
-            } else {
-                // Here Go writes lower case, which the library cannot.
-                write!(out, "%{byte:x}").expect("writing to a String cannot fail");
-            }
+    let query = query.unwrap_or_default();
+    if query.is_empty() {
+        return out;
+    }
+
+    out.push('?');
+    for &byte in query.as_bytes() {
+        if byte.is_ascii() {
+            out.push(char::from(byte));
+        } else {
+            // In the query, Go writes lower-case hex digits, which `percent_encode` cannot do.
+            write!(out, "%{byte:x}").expect("writing to a String cannot fail");
         }
     }
     out
@@ -60,10 +63,11 @@ pub(crate) fn location(raw: &str, query: Option<&str>) -> String {
 /// it is replaced only in keys.
 fn clean_bytes(raw: &str) -> Vec<u8> {
     let bytes = unescape(raw.as_bytes(), Plus::Literal).unwrap_or_default();
-    // Each byte becomes one character while the path is cleaned, because cleaning only looks at
-    // slashes and dots.
-    let carrier: String = bytes.into_iter().map(char::from).collect();
-    clean(&carrier).chars().filter_map(|sign| u8::try_from(u32::from(sign)).ok()).collect()
+
+    // `clean` needs a string, but only looks at slashes and dots. So each byte can pass through it
+    // as the Latin-1 character with the same number.
+    let latin1: String = bytes.into_iter().map(char::from).collect();
+    clean(&latin1).chars().filter_map(|character| u8::try_from(character).ok()).collect()
 }
 
 /// What a plus sign means: itself in a path, a space in a form.
@@ -78,10 +82,12 @@ pub(crate) enum Plus {
 /// # Errors
 /// Returns the malformed escape: a percent sign and up to two bytes after it.
 pub(crate) fn unescape(raw: &[u8], plus: Plus) -> Result<Vec<u8>, &[u8]> {
+    // Most input needs no decoding. Unlike `any`, `fold` has no early exit, so it can be vectorised.
     let is_encoded = |byte: u8| byte == b'%' || (byte == b'+' && plus == Plus::Space);
     if !raw.iter().fold(false, |any, byte| any | is_encoded(*byte)) {
         return Ok(raw.to_vec());
     }
+
     let mut out = Vec::with_capacity(raw.len());
     let mut rest = raw;
     while let Some((&byte, after)) = rest.split_first() {

@@ -17,26 +17,35 @@ use types::error::GrpcCode;
 
 use super::form;
 
+/// The parameters of a request for targets.
 struct Query {
     layout: Layout,
+    /// Empty for all services.
     service: String,
     tags: Vec<String>,
 }
 
 impl Query {
     fn parse(query: &str) -> Result<Self, String> {
-        let [mut layout, mut prefix, mut zone, mut service] =
-            ["skydns", skydns::PREFIX, skydns::ZONE, ""].map(str::to_owned);
+        let mut layout = "skydns".to_owned();
+        let mut prefix = skydns::PREFIX.to_owned();
+        let mut zone = skydns::ZONE.to_owned();
+        let mut service = String::new();
         let mut tags = Vec::new();
-        let (mut unknown, mut is_repeated) = (None, false);
+
+        // The callback cannot fail, so it only notes the errors.
+        let mut unknown = None;
+        let mut is_repeated = false;
         form::each(query.as_bytes(), |name, value| match name.as_str() {
             "layout" => layout = value,
             "dns-prefix" => prefix = value,
             "zone" => zone = value,
-            "service" => is_repeated |= !std::mem::replace(&mut service, value).is_empty(),
+            "service" if service.is_empty() => service = value,
+            "service" => is_repeated = true,
             "tag" => tags.extend(value.split(',').map(str::to_owned)),
             _ => unknown = Some(name),
         })?;
+
         if is_repeated {
             return Err(
                 "service is given twice: use one URL per service, or omit it for all".into()
@@ -47,13 +56,11 @@ impl Query {
                 "unknown parameter {name:?}: expected service, tag, zone, dns-prefix or layout"
             ));
         }
+
         skydns::check_name(&zone).map_err(|error| format!("invalid zone: {error}"))?;
-        let layout = Layout::parse(&layout, &Zone::new(&prefix, &zone));
-        Ok(Self {
-            layout: layout.map_err(|error| format!("invalid layout: {error}"))?,
-            service,
-            tags,
-        })
+        let layout = Layout::parse(&layout, &Zone::new(&prefix, &zone))
+            .map_err(|error| format!("invalid layout: {error}"))?;
+        Ok(Self { layout, service, tags })
     }
 }
 
@@ -61,28 +68,19 @@ pub(crate) async fn respond(api: &Arc<Api>, caller: Caller, parts: &Parts) -> Re
     if parts.method != Method::GET {
         return reply::method_not_allowed(Some("GET"));
     }
-    let Query { layout, service, tags } = match Query::parse(parts.uri.query().unwrap_or_default())
-    {
+    let query = parts.uri.query().unwrap_or_default();
+    let Query { layout, service, tags } = match Query::parse(query) {
         Ok(query) => query,
         Err(message) => return reply::error(StatusCode::BAD_REQUEST, &message),
     };
+
     let authorization = parts.headers.get(header::AUTHORIZATION);
     let authorization = authorization.map(|value| Bytes::copy_from_slice(value.as_bytes()));
-    let format = move |instances: Vec<Instance>| {
-        let groups =
-            instances.iter().filter(|it| it.has_tags(&tags)).map(|it| group(it).to_string());
-        format!("[{}]\n", groups.collect::<Vec<_>>().join(","))
-    };
-    match api
-        .with_instances(
-            &format!("GET {}", methods::TARGETS_PATH),
-            Caller { authorization, ..caller },
-            layout,
-            service,
-            format,
-        )
-        .await
-    {
+    let caller = Caller { authorization, ..caller };
+
+    let method = format!("GET {}", methods::TARGETS_PATH);
+    let format = move |instances: Vec<Instance>| groups_json(&instances, &tags);
+    match api.with_instances(&method, caller, layout, service, format).await {
         Ok(body) => reply::json(StatusCode::OK, body),
         Err(error) => reply::error(status(&error), &error.message),
     }
@@ -91,6 +89,7 @@ pub(crate) async fn respond(api: &Arc<Api>, caller: Caller, parts: &Parts) -> Re
 fn status(error: &api::Error) -> StatusCode {
     let is = |known: EtcdError| api::Error::from(known).message == error.message;
     match error.code {
+        // etcd gives these two errors the code `InvalidArgument`, but they are about credentials.
         _ if is(EtcdError::UserEmpty) || is(EtcdError::AuthFailed) => StatusCode::UNAUTHORIZED,
         GrpcCode::Unauthenticated => StatusCode::UNAUTHORIZED,
         GrpcCode::PermissionDenied => StatusCode::FORBIDDEN,
@@ -99,12 +98,21 @@ fn status(error: &api::Error) -> StatusCode {
     }
 }
 
+/// Returns a JSON list with one target group for each instance that has these tags.
+fn groups_json(instances: &[Instance], tags: &[String]) -> String {
+    let selected = instances.iter().filter(|instance| instance.has_tags(tags));
+    let groups: Vec<_> = selected.map(|instance| group(instance).to_string()).collect();
+    format!("[{}]\n", groups.join(","))
+}
+
 fn group(instance: &Instance) -> Value {
     let mut labels = Map::new();
     let mut add = |name: &str, value: &str| {
-        let name = name.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+        // A classic Prometheus label name has only letters, digits and underscores.
+        let name = name.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
         labels.insert(format!("__meta_etcd_{name}"), value.into());
     };
+
     add("service", &instance.service);
     add("service_id", &instance.id);
     // The outer commas let one pattern match a tag at any position.
@@ -112,5 +120,6 @@ fn group(instance: &Instance) -> Value {
     for (name, value) in &instance.record.meta {
         add(&format!("service_metadata_{name}"), value);
     }
+
     json!({"targets": [instance.endpoint()], "labels": labels})
 }

@@ -13,7 +13,10 @@ pub(super) async fn respond(handle: &Handle, method: &Method) -> Reply {
     if method != Method::GET {
         return reply::method_not_allowed(Some("GET"));
     }
+
+    // A thread that serves clients must never access files, not even in `/proc`.
     let process = tokio::task::spawn_blocking(platform::usage).await.ok().flatten();
+
     let args = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned());
     let vars = json!({
         "cmdline": without_secrets(args),
@@ -28,10 +31,14 @@ pub(super) async fn respond(handle: &Handle, method: &Method) -> Reply {
 fn raft_status(handle: &Handle) -> Option<Value> {
     let status = handle.raft_status()?;
     let progress = status.progress.iter().map(|(id, progress)| {
-        let (matched, next) = (progress.matched.0, progress.next.0);
-        let state = format!("State{:?}", progress.state);
-        (id.to_string(), json!({ "match": matched, "next": next, "state": state }))
+        let fields = json!({
+            "match": progress.matched.0,
+            "next": progress.next.0,
+            "state": format!("State{:?}", progress.state),
+        });
+        (id.to_string(), fields)
     });
+
     Some(json!({
         "id": status.id.to_string(),
         "term": status.term.0,
@@ -46,22 +53,29 @@ fn raft_status(handle: &Handle) -> Option<Value> {
 }
 
 fn without_secrets(args: impl Iterator<Item = String>) -> Vec<String> {
-    let is_secret = |flag: &str| {
-        flag.starts_with('-')
-            && !flag.contains('=')
-            && SECRET_FLAGS.iter().any(|end| flag.ends_with(end))
-    };
-    let mut hides_next = false;
-    let shown = |arg: String| {
-        if std::mem::replace(&mut hides_next, is_secret(&arg)) {
-            return HIDDEN.to_owned();
+    let mut shown = Vec::new();
+    let mut follows_secret_flag = false;
+
+    // A secret is the argument after its flag, the part after `=`, or the password in a URL.
+    for arg in args {
+        if follows_secret_flag {
+            shown.push(HIDDEN.to_owned());
+        } else if let Some((flag, _)) = arg.split_once('=')
+            && is_secret_flag(flag)
+        {
+            shown.push(format!("{flag}={HIDDEN}"));
+        } else {
+            shown.push(config::without_password(&arg));
         }
-        match arg.split_once('=') {
-            Some((flag, _)) if is_secret(flag) => format!("{flag}={HIDDEN}"),
-            _ => config::without_password(&arg),
-        }
-    };
-    args.map(shown).collect()
+        follows_secret_flag = is_secret_flag(&arg);
+    }
+    shown
+}
+
+/// Whether `arg` is the bare name of a flag whose value is secret.
+fn is_secret_flag(arg: &str) -> bool {
+    let is_bare_flag = arg.starts_with('-') && !arg.contains('=');
+    is_bare_flag && SECRET_FLAGS.iter().any(|suffix| arg.ends_with(suffix))
 }
 
 #[cfg(test)]

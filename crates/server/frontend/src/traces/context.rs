@@ -21,6 +21,7 @@ pub(crate) struct Context {
     pub(super) trace_id: u128,
     /// The client's span.
     pub(super) parent_id: Option<u64>,
+    /// The client's `tracestate`, which is passed on unchanged.
     pub(super) state: String,
 }
 
@@ -30,20 +31,27 @@ impl Context {
     pub(super) fn sample(headers: &HeaderMap, rate: u32) -> Option<Self> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let Some((trace_id, parent_id, is_sampled)) = text("traceparent").and_then(parse) else {
-            return RANDOM.with_borrow_mut(|random| {
-                let is_sampled = random.random_range(0..SAMPLING_RATE_MAX) < rate;
-                is_sampled.then(|| Self {
-                    trace_id: random.random::<u128>().max(1),
-                    parent_id: None,
-                    state: String::new(),
-                })
-            });
+            return Self::sample_new_trace(rate);
         };
+        if !is_sampled {
+            return None;
+        }
+
         let state = text("tracestate").filter(|state| state.len() <= STATE_MAX_BYTES);
-        is_sampled.then(|| Self {
-            trace_id,
-            parent_id: Some(parent_id),
-            state: state.unwrap_or_default().to_owned(),
+        let state = state.unwrap_or_default().to_owned();
+        Some(Self { trace_id, parent_id: Some(parent_id), state })
+    }
+
+    fn sample_new_trace(rate: u32) -> Option<Self> {
+        RANDOM.with_borrow_mut(|random| {
+            let draw = random.random_range(0..SAMPLING_RATE_MAX);
+            if draw >= rate {
+                return None;
+            }
+
+            // An ID of 0 is invalid.
+            let trace_id = random.random::<u128>().max(1);
+            Some(Self { trace_id, parent_id: None, state: String::new() })
         })
     }
 }
@@ -55,19 +63,29 @@ pub(super) fn new_span_id() -> u64 {
 /// Returns the trace, the parent, and whether the parent is sampled.
 fn parse(traceparent: &str) -> Option<(u128, u64, bool)> {
     let mut fields = traceparent.split('-');
-    let mut hex = |digits: usize| {
-        let field = fields.next().filter(|field| field.len() == digits)?;
-        let is_hex = field.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        u128::from_str_radix(field, 16).ok().filter(|_| is_hex)
-    };
-    let (version, trace, parent, flags) = (hex(2)?, hex(32)?, hex(16)?, hex(2)?);
-    // Later versions may append fields.
-    let has_valid_form = version != 0xff && (version > 0 || fields.next().is_none());
-    (has_valid_form && trace != 0 && parent != 0).then_some((
-        trace,
-        u64::try_from(parent).ok()?,
-        flags & 1 == 1,
-    ))
+    let version = parse_hex(fields.next()?, 2)?;
+    let trace_id = parse_hex(fields.next()?, 32)?;
+    let parent_id = parse_hex(fields.next()?, 16)?;
+    let flags = parse_hex(fields.next()?, 2)?;
+    let has_more_fields = fields.next().is_some();
+
+    // The specification forbids version `ff` and IDs of 0. Only later versions may append fields.
+    if version == 0xff || trace_id == 0 || parent_id == 0 || (version == 0 && has_more_fields) {
+        return None;
+    }
+
+    let is_sampled = flags & 1 == 1;
+    Some((trace_id, u64::try_from(parent_id).ok()?, is_sampled))
+}
+
+/// Parses exactly this many lower-case hex digits. `from_str_radix` alone would also accept upper
+/// case and a sign.
+fn parse_hex(field: &str, digits: usize) -> Option<u128> {
+    let is_hex = field.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    if field.len() != digits || !is_hex {
+        return None;
+    }
+    u128::from_str_radix(field, 16).ok()
 }
 
 #[cfg(test)]

@@ -25,8 +25,8 @@ const EXPORT_PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/
 const QUEUE_MAX_CALLS: usize = 4096;
 /// Keeps a request below the 4 MiB that collectors accept.
 const BATCH_MAX_CALLS: usize = 512;
-/// How long calls accumulate after a batch that was not full.
-const BATCH_PAUSE: Duration = Duration::from_millis(100);
+/// How long calls accumulate after a batch, unless a full batch is queued already.
+const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 /// A batch that the collector has not accepted in this time is dropped.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,8 +46,10 @@ impl Tracer {
         Context::sample(headers, self.sampling_rate).map(Box::new)
     }
 
+    /// Queues a call for export. Drops it if the queue is full, because tracing never delays a call.
     pub(crate) fn finish(&self, call: FinishedCall) {
-        if self.queue.try_send(call).is_err() {
+        let queued = self.queue.try_send(call);
+        if queued.is_err() {
             self.dropped.add(1);
         }
     }
@@ -78,7 +80,9 @@ impl Exporter {
         let endpoint = Endpoint::from_shared(format!("http://{}", settings.address))
             .map_err(io::Error::other)?;
         let (queue, calls) = mpsc::channel(QUEUE_MAX_CALLS);
-        let (dropped, stop) = (Arc::<Count>::default(), Arc::new(Notify::new()));
+        let dropped = Arc::<Count>::default();
+        let stop = Arc::new(Notify::new());
+
         let collector = Collector {
             settings: settings.clone(),
             endpoint,
@@ -87,11 +91,9 @@ impl Exporter {
             dropped: Arc::clone(&dropped),
         };
         let task = tokio::spawn(collector.run(calls, Arc::clone(&stop)));
-        Ok(Self {
-            tracer: Tracer { sampling_rate: settings.sampling_rate, queue, dropped },
-            stop,
-            task,
-        })
+
+        let tracer = Tracer { sampling_rate: settings.sampling_rate, queue, dropped };
+        Ok(Self { tracer, stop, task })
     }
 
     /// Returns a tracer that reports its dropped calls in `metrics`.
@@ -104,12 +106,14 @@ impl Exporter {
     /// Exports what is queued, but waits only briefly for the collector.
     pub async fn stop(mut self) {
         self.stop.notify_one();
-        if timeout(STOP_TIMEOUT, &mut self.task).await.is_err() {
+        let finished = timeout(STOP_TIMEOUT, &mut self.task).await;
+        if finished.is_err() {
             self.task.abort();
         }
     }
 }
 
+/// The connection to the collector.
 struct Collector {
     settings: Tracing,
     endpoint: Endpoint,
@@ -125,6 +129,7 @@ impl Collector {
             let mut batch = Vec::new();
             let count = tokio::select! {
                 count = calls.recv_many(&mut batch, BATCH_MAX_CALLS) => count,
+                // A closed queue still yields the calls that it has, and then a count of 0.
                 () = stop.notified() => {
                     calls.close();
                     continue;
@@ -133,11 +138,13 @@ impl Collector {
             if count == 0 {
                 return;
             }
+
             self.export(&batch).await;
+
             if self.is_failing {
                 sleep(FAILURE_BACKOFF).await;
             } else if calls.len() < BATCH_MAX_CALLS {
-                sleep(BATCH_PAUSE).await;
+                sleep(BATCH_INTERVAL).await;
             }
         }
     }
@@ -147,7 +154,10 @@ impl Collector {
         let request = otlp::request(&self.settings, batch);
         let sent = timeout(EXPORT_TIMEOUT, self.send(request)).await;
         let sent = sent.unwrap_or_else(|_| Err(Status::deadline_exceeded("request timed out")));
-        let was_failing = std::mem::replace(&mut self.is_failing, sent.is_err());
+
+        let was_failing = self.is_failing;
+        self.is_failing = sent.is_err();
+
         let address = &self.settings.address;
         match sent {
             Ok(()) if was_failing => tracing::info!(address, "the collector accepts traces again"),
@@ -162,9 +172,11 @@ impl Collector {
     }
 
     async fn send(&mut self, request: ExportRequest) -> Result<(), Status> {
+        // The client is put back only after a success, so an error or a timeout drops it.
         let mut client =
             self.client.take().unwrap_or_else(|| Grpc::new(self.endpoint.connect_lazy()));
         client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+
         let path = PathAndQuery::from_static(EXPORT_PATH);
         client.unary(Request::new(request), path, GoCodec::<_, ()>::default()).await?;
         self.client = Some(client);

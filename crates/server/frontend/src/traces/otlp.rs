@@ -41,42 +41,53 @@ pub(super) fn request(settings: &Tracing, calls: &[FinishedCall]) -> ExportReque
     if !settings.instance_id.is_empty() {
         attributes.push(text("service.instance.id", &settings.instance_id));
     }
+
     let scope = Some(Scope { name: "etch".to_owned() });
     let scope_spans = vec![ScopeSpans { scope, spans: calls.iter().flat_map(spans).collect() }];
     let resource = Some(Resource { attributes });
     ExportRequest { resource_spans: vec![ResourceSpans { resource, scope_spans }] }
 }
 
+/// Returns the span of a call, followed by a child for each stage that took any time.
 fn spans(call: &FinishedCall) -> Vec<Span> {
     let ended = call.ended.duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut from = ended.saturating_sub(call.took);
-    let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-    let span = |name, parent_span_id, from, took| Span {
-        trace_id: call.context.trace_id.to_be_bytes().into(),
-        span_id: new_span_id().to_be_bytes().into(),
-        trace_state: call.context.state.clone(),
-        parent_span_id,
-        name,
-        kind: KIND_INTERNAL,
-        start_time_unix_nano: nanos(from),
-        end_time_unix_nano: nanos(from + took),
-        ..Span::default()
-    };
+
     let name = format!("{}/{}", call.method.service, call.method.name);
     let parent = call.context.parent_id.map_or(Vec::new(), |id| id.to_be_bytes().into());
     let mut spans = vec![Span {
         kind: KIND_SERVER,
         attributes: attributes(call),
         status: SERVER_ERRORS.contains(&call.code).then_some(Status { code: STATUS_ERROR }),
-        ..span(name, parent, from, call.took)
+        ..span(&call.context, name, parent, from, call.took)
     }];
-    for (name, took) in call.stages.iter().flat_map(|stages| stages.0) {
+
+    // The stages follow each other without gaps.
+    let Some(Stages(stages)) = call.stages else { return spans };
+    for (name, took) in stages {
         if !took.is_zero() {
-            spans.push(span(name.to_owned(), spans[0].span_id.clone(), from, took));
+            let parent = spans[0].span_id.clone();
+            spans.push(span(&call.context, name.to_owned(), parent, from, took));
         }
         from += took;
     }
     spans
+}
+
+/// Creates an internal span with a new ID. `from` is its start, counted from the Unix epoch.
+fn span(context: &Context, name: String, parent: Vec<u8>, from: Duration, took: Duration) -> Span {
+    let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    Span {
+        trace_id: context.trace_id.to_be_bytes().into(),
+        span_id: new_span_id().to_be_bytes().into(),
+        trace_state: context.state.clone(),
+        parent_span_id: parent,
+        name,
+        kind: KIND_INTERNAL,
+        start_time_unix_nano: nanos(from),
+        end_time_unix_nano: nanos(from + took),
+        ..Span::default()
+    }
 }
 
 fn attributes(call: &FinishedCall) -> Vec<KeyValue> {

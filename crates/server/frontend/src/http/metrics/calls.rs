@@ -13,9 +13,9 @@ use crate::grpc::{BOUNDS_MS, CODES, CallStats, MethodStats, Times, value};
 type MethodCounter = (&'static str, &'static str, fn(&MethodStats) -> u64);
 
 const PER_METHOD: [MethodCounter; 3] = [
-    ("grpc_server_started_total", "RPCs started.", |call_stats| value(&call_stats.started)),
-    ("grpc_server_msg_received_total", "gRPC messages received.", |t| value(&t.received)),
-    ("grpc_server_msg_sent_total", "gRPC messages sent.", |call_stats| value(&call_stats.sent)),
+    ("grpc_server_started_total", "RPCs started.", |counts| value(&counts.started)),
+    ("grpc_server_msg_received_total", "gRPC messages received.", |counts| value(&counts.received)),
+    ("grpc_server_msg_sent_total", "gRPC messages sent.", |counts| value(&counts.sent)),
 ];
 
 /// The gRPC streams for which etcd counts failures, with their label values. Failures to send are
@@ -23,6 +23,26 @@ const PER_METHOD: [MethodCounter; 3] = [
 const STREAMS: [(&str, &str); 2] = [("Watch", "watch"), ("LeaseKeepAlive", "lease-keepalive")];
 
 pub(super) fn add_calls(families: &mut Families, call_stats: &CallStats) {
+    add_per_method(families, call_stats);
+    add_requests(families, call_stats);
+
+    let (received, sent) = call_stats.bytes();
+    let name = "etcd_network_client_grpc_received_bytes_total";
+    families.counter(name, "Bytes received from gRPC clients.", &[], as_f64(received));
+    let name = "etcd_network_client_grpc_sent_bytes_total";
+    families.counter(name, "Bytes sent to gRPC clients.", &[], as_f64(sent));
+
+    add_stream_failures(families, call_stats);
+
+    for (kind, version, count) in call_stats.versions() {
+        let name = "etcd_server_client_requests_total";
+        let labels = [("client_api_version", version.as_str()), ("type", kind)];
+        families.counter(name, "Requests by client API version.", &labels, as_f64(count));
+    }
+}
+
+/// Adds the `grpc_server_*` metrics. They have a row for every method, even for an unused one.
+fn add_per_method(families: &mut Families, call_stats: &CallStats) {
     for (name, help, counter) in PER_METHOD {
         let rows = METHODS.iter().zip(call_stats.methods()).map(|(method, counts)| {
             let labels = labels(method, None);
@@ -30,6 +50,7 @@ pub(super) fn add_calls(families: &mut Families, call_stats: &CallStats) {
         });
         families.labelled_counter(name, help, rows);
     }
+
     let codes: Vec<String> = (0..CODES).map(code_name).collect();
     let handled = METHODS.iter().zip(call_stats.methods()).flat_map(|(method, counts)| {
         let codes = &codes;
@@ -43,6 +64,7 @@ pub(super) fn add_calls(families: &mut Families, call_stats: &CallStats) {
         "RPCs completed, by status code.",
         handled,
     );
+
     if call_stats.keeps_times() {
         for (method, counts) in METHODS.iter().zip(call_stats.methods()) {
             let name = "grpc_server_handling_seconds";
@@ -50,25 +72,21 @@ pub(super) fn add_calls(families: &mut Families, call_stats: &CallStats) {
             families.histogram(name, "RPC latency.", &labels, &observed(&counts.times));
         }
     }
-    add_requests(families, call_stats);
-    let (received, sent) = call_stats.bytes();
-    let name = "etcd_network_client_grpc_received_bytes_total";
-    families.counter(name, "Bytes received from gRPC clients.", &[], as_f64(received));
-    let name = "etcd_network_client_grpc_sent_bytes_total";
-    families.counter(name, "Bytes sent to gRPC clients.", &[], as_f64(sent));
+}
+
+/// Adds a row for each of [`STREAMS`] on which a client has sent an invalid message.
+fn add_stream_failures(families: &mut Families, call_stats: &CallStats) {
     for (method, counts) in METHODS.iter().zip(call_stats.methods()) {
         let broken = value(&counts.broken);
-        let stream = STREAMS.iter().find(|(name, _)| *name == method.name && broken > 0);
-        if let Some((_, api)) = stream.filter(|_| method.shape() == Shape::BidiStream) {
+        if broken == 0 || method.shape() != Shape::BidiStream {
+            continue;
+        }
+
+        if let Some((_, api)) = STREAMS.iter().find(|(name, _)| *name == method.name) {
             let name = "etcd_network_server_stream_failures_total";
             let labels = [("API", *api), ("Type", "receive")];
             families.counter(name, "Streams that failed.", &labels, as_f64(broken));
         }
-    }
-    for (kind, version, count) in call_stats.versions() {
-        let name = "etcd_server_client_requests_total";
-        let labels = [("client_api_version", version.as_str()), ("type", kind)];
-        families.counter(name, "Requests by client API version.", &labels, as_f64(count));
     }
 }
 
@@ -77,9 +95,11 @@ fn add_requests(families: &mut Families, call_stats: &CallStats) {
     let methods = METHODS.iter().zip(call_stats.methods());
     let rows =
         methods.filter_map(|(method, counts)| Some((request_type(method)?, &counts.requests)));
+
     for (kind, outcomes) in rows.chain([("ReadonlyTxn".to_owned(), &call_stats.read_txns)]) {
         for (success, times) in ["false", "true"].into_iter().zip(outcomes) {
-            if times.total().0 > 0 {
+            let (count, _) = times.total();
+            if count > 0 {
                 let name = "etcd_server_request_duration_seconds";
                 let labels = [("success", success), ("type", &kind)];
                 families.histogram(name, "Request latency.", &labels, &seconds(times));
@@ -128,6 +148,8 @@ fn observed(times: &Times) -> Observed {
         cumulative += value(bucket);
         buckets.push((as_f64(bound) / 1e3, cumulative));
     }
+
+    // The last bucket has no bound. It appears only in the count.
     let count = times.buckets.iter().map(value).sum();
     Observed { buckets, count, sum: as_f64(value(&times.sum_micros)) / 1e6 }
 }

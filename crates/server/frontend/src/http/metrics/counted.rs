@@ -104,19 +104,22 @@ pub(super) fn add_counted(families: &mut Families, stats: &Stats) {
     for (name, help, times) in histograms(stats) {
         families.histogram(name, help, &[], &times);
     }
+
     add_applies(families, stats);
     add_v2(families, &stats.v2);
     add_watch_sends(families, stats);
+
     for (success, times) in ["false", "true"].into_iter().zip(&stats.range_times) {
-        let (name, help) = ("etcd_server_range_duration_seconds", "Range read latency.");
-        families.histogram(name, help, &[("success", success)], &seconds(times));
+        let name = "etcd_server_range_duration_seconds";
+        families.histogram(name, "Range read latency.", &[("success", success)], &seconds(times));
     }
+
     let mut failures = stats.promotions_failed.by_reason();
     // The usual reason starts at 0, so that its first increase can be seen.
     failures.entry(EtcdError::LearnerNotReady.to_string()).or_default();
     for (reason, count) in failures {
-        let (name, help) = ("etcd_server_learner_promote_failures", "Promotions that failed.");
-        families.counter(name, help, &[("Reason", &reason)], as_f64(count));
+        let name = "etcd_server_learner_promote_failures";
+        families.counter(name, "Promotions that failed.", &[("Reason", &reason)], as_f64(count));
     }
 }
 
@@ -200,9 +203,11 @@ fn add_applies(families: &mut Families, stats: &Stats) {
     let name = "etcd_server_apply_duration_seconds";
     for (kind, outcomes) in RequestKind::ALL.iter().zip(&stats.applies.0) {
         for (success, times) in ["false", "true"].into_iter().zip(outcomes) {
-            if times.total().0 == 0 {
+            let (count, _) = times.total();
+            if count == 0 {
                 continue;
             }
+
             let (version, op) = kind.labels();
             let labels = [("op", op), ("success", success), ("version", version)];
             families.histogram(name, "Time to apply an entry.", &labels, &seconds(times));
@@ -211,8 +216,8 @@ fn add_applies(families: &mut Families, stats: &Stats) {
 }
 
 /// Adds a metric row for each action of the v2 store that has occurred. Like etcd, omits the other
-/// actions. The totals include failures. etcd also counts the failures alone, but does not export
-/// that counter.
+/// actions. The totals include failures. The failures alone are exported too; etcd counts them, but
+/// does not export that counter.
 fn add_v2(families: &mut Families, stats: &V2Stats) {
     let tables = [
         ("reads", "Reads of this member's v2 tree", stats.reads().to_vec()),
@@ -231,6 +236,7 @@ fn add_v2(families: &mut Families, stats: &V2Stats) {
             }
         }
     }
+
     let name = "etcd_debugging_store_expires_total";
     families.counter(name, "Expired nodes of the v2 tree.", &[], as_f64(stats.expires.value()));
 }

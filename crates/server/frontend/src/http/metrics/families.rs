@@ -6,7 +6,9 @@ use prometheus::proto::{
 
 /// The metric families built so far.
 #[derive(Default)]
-pub struct Families(Vec<MetricFamily>);
+pub struct Families {
+    all: Vec<MetricFamily>,
+}
 
 /// The name and the value of each label of a metric.
 pub(super) type Labels<'a> = &'a [(&'static str, &'a str)];
@@ -44,7 +46,7 @@ impl Families {
         family.set_help(help.to_owned());
         family.set_field_type(kind);
         family.set_metric(metrics);
-        self.0.push(family);
+        self.all.push(family);
     }
 
     /// Adds a histogram, given the upper bounds and the cumulative counts of its buckets.
@@ -65,6 +67,7 @@ impl Families {
         histogram.set_bucket(buckets.collect());
         histogram.set_sample_count(observed.count);
         histogram.set_sample_sum(observed.sum);
+
         let mut metric = labelled(labels);
         metric.set_histogram(histogram);
         self.push(name, help, MetricType::HISTOGRAM, metric);
@@ -72,11 +75,12 @@ impl Families {
 
     /// Returns the metric families in the order in which they were added.
     pub(super) fn finish(self) -> Vec<MetricFamily> {
-        self.0
+        self.all
     }
 
+    /// Adds a metric to the family with this name, and creates the family if it is new.
     fn push(&mut self, name: &str, help: &str, kind: MetricType, metric: Metric) {
-        if let Some(family) = self.0.iter_mut().find(|family| family.name() == name) {
+        if let Some(family) = self.all.iter_mut().find(|family| family.name() == name) {
             family.mut_metric().push(metric);
             return;
         }
@@ -86,6 +90,7 @@ impl Families {
 
 /// The current values of a histogram.
 pub(super) struct Observed {
+    /// The upper bound and the cumulative count of each bucket.
     pub(super) buckets: Vec<(f64, u64)>,
     pub(super) count: u64,
     pub(super) sum: f64,

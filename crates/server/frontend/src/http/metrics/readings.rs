@@ -85,11 +85,14 @@ impl Readings {
                 (members, store.compacted_revision(), store.key_count(), value_memory)
             })
             .await;
+
+        // A former peer keeps its counters, but has no connection to report.
         let peers = transport.stats().into_iter().map(|(id, stats)| {
             let is_member = members.contains(&id);
             let is_active = is_member.then(|| transport.active_since(id).is_some());
             Peer { id, is_active, stats }
         });
+
         let key_memory = handle.key_memory();
         Self {
             status: handle.status().await,
@@ -126,10 +129,12 @@ impl Readings {
         self.add_alarms(families);
         self.add_held_back(families);
         add_prefixes(families, &self.prefixes);
+
         let name = "etcd_debugging_auth_revision";
         families.gauge(name, "Revision of users and roles.", as_f64(self.auth_revision));
         let help = "Internal errors that the process has survived.";
         families.counter("etcd_server_panics_total", help, &[], as_f64(self.panics));
+
         for peer in &self.peers {
             self.add_peer(families, peer);
         }
@@ -162,6 +167,7 @@ impl Readings {
         let flag = |value: bool| f64::from(u8::from(value));
         let has_leader = status.leader.is_some();
         let is_leader = status.leader == Some(status.member_id);
+
         let gauges = [
             ("has_leader", "Whether this member knows a leader: 1 or 0.", flag(has_leader)),
             ("is_leader", "Whether this member is the leader: 1 or 0.", flag(is_leader)),
@@ -183,9 +189,11 @@ impl Readings {
         let id = self.status.member_id.to_string();
         let labels = [("server_id", id.as_str())];
         families.labelled_gauge("etcd_server_id", "ID of this member, in hex.", &labels, 1.0);
+
         let labels = [("server_version", self.server_version.as_str())];
         let help = "Version of this server.";
         families.labelled_gauge("etcd_server_version", help, &labels, 1.0);
+
         if let Some(version) = self.status.cluster_version {
             let short = format!("{}.{}", version.major, version.minor);
             let labels = [("cluster_version", short.as_str())];
@@ -250,26 +258,29 @@ impl Readings {
     }
 
     fn add_memory(&self, families: &mut Families) {
+        let (value_bytes, value_limit_bytes) = self.value_memory;
+        let (key_bytes, key_limit_bytes) = self.key_memory;
+
         let gauges = [
             (
                 "etcd_mvcc_value_memory_bytes",
                 "Memory used by current v3 keys and values.",
-                as_f64(self.value_memory.0 as u64),
+                as_f64(value_bytes as u64),
             ),
             (
                 "etcd_mvcc_value_memory_limit_bytes",
                 "Memory limit for v3 values; further values stay on disk.",
-                as_f64(self.value_memory.1 as u64),
+                as_f64(value_limit_bytes as u64),
             ),
             (
                 "etcd_server_key_memory_bytes",
                 "Memory needed by keys, their revisions, leases and the v2 tree.",
-                as_f64(self.key_memory.0 as u64),
+                as_f64(key_bytes as u64),
             ),
             (
                 "etcd_server_key_memory_limit_bytes",
                 "Key memory from which new keys are refused.",
-                as_f64(self.key_memory.1 as u64),
+                as_f64(key_limit_bytes as u64),
             ),
             (
                 "etcd_server_memory_limit_bytes",
@@ -294,6 +305,7 @@ impl Readings {
             let name = format!("etcd_debugging_mvcc_{name}");
             families.gauge(&name, help, as_f64(value as u64));
         }
+
         let name = "etcd_debugging_mvcc_events_total";
         families.counter(name, "Events given to watchers.", &[], as_f64(watches.events_sent));
     }
@@ -313,6 +325,7 @@ impl Readings {
         let local = self.status.member_id.to_string();
         let remote = peer.id.to_string();
         let both = [("Local", local.as_str()), ("Remote", remote.as_str())];
+
         if let Some(is_active) = peer.is_active {
             let active = f64::from(u8::from(is_active));
             let help = "Whether the connection to a peer is up: 1 or 0.";
@@ -323,25 +336,29 @@ impl Readings {
         let disconnects = as_f64(peer.stats.disconnects.value());
         let name = "etcd_network_disconnected_peers_total";
         families.counter(name, "Lost connections to peers.", &both, disconnects);
+
         for (name, help, label, counter) in PEER_COUNTERS {
             let is_snapshot = name.starts_with("snapshot");
             let prefix = if is_snapshot { "etcd_network_" } else { "etcd_network_peer_" };
             let value = as_f64(counter(&peer.stats).value());
             families.counter(&format!("{prefix}{name}"), help, &[(label, &remote)], value);
         }
+
         let name = "etcd_network_peer_round_trip_time_seconds";
         let trips = &peer.stats.round_trips;
         let observed = observed(0.0001, &trips.buckets, &trips.count, &trips.sum_micros);
         families.histogram(name, "Round trips of probes.", &[("To", &remote)], &observed);
-        let ways = [
+
+        let directions = [
             ("send", "To", "Snapshots being sent.", &peer.stats.snapshots_out),
             ("receive", "From", "Snapshots being received.", &peer.stats.snapshots_in),
         ];
-        for (way, label, help, transfers) in ways {
+        for (direction, label, help, transfers) in directions {
             let labels = [(label, remote.as_str())];
-            let name = format!("etcd_network_snapshot_{way}_inflights_total");
+            let name = format!("etcd_network_snapshot_{direction}_inflights_total");
             families.labelled_gauge(&name, help, &labels, as_f64(transfers.under_way()));
-            let name = format!("etcd_network_snapshot_{way}_total_duration_seconds");
+
+            let name = format!("etcd_network_snapshot_{direction}_total_duration_seconds");
             let observed = observed_of(transfers);
             families.histogram(&name, "Duration of snapshot transfers.", &labels, &observed);
         }
@@ -354,37 +371,33 @@ fn observed_of(transfers: &Transfers) -> Observed {
 
 /// Builds a histogram in which the upper bound of each bucket is twice that of the previous bucket;
 /// `first` is the upper bound of the first.
-fn observed(first: f64, buckets: &[Counter], count: &Counter, sum_micros: &Counter) -> Observed {
+fn observed(first: f64, counts: &[Counter], count: &Counter, sum_micros: &Counter) -> Observed {
+    let mut buckets = Vec::with_capacity(counts.len());
     let mut bound = first;
     let mut cumulative = 0;
-    let buckets = buckets.iter().map(|bucket| {
-        cumulative += bucket.value();
-        let entry = (bound, cumulative);
+    for in_bucket in counts {
+        cumulative += in_bucket.value();
+        buckets.push((bound, cumulative));
         bound *= 2.0;
-        entry
-    });
-    Observed {
-        buckets: buckets.collect(),
-        count: count.value(),
-        sum: as_f64(sum_micros.value()) / 1e6,
     }
+
+    Observed { buckets, count: count.value(), sum: as_f64(sum_micros.value()) / 1e6 }
 }
 
 fn add_archive(families: &mut Families, status: &ArchiveStatus) {
     let help = "Time until which this member knows all writes to be restorable from the archive; 0 for none.";
     families.gauge("etcd_archive_safe_timestamp_seconds", help, as_f64(status.safe.until_ms) / 1e3);
     let help = "Age of the archive's newest restorable state; +Inf for none.";
-    families.gauge(
-        "etcd_archive_lag_seconds",
-        help,
-        status.lag.map_or(f64::INFINITY, |it| it.as_secs_f64()),
-    );
+    let lag_seconds = status.lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64());
+    families.gauge("etcd_archive_lag_seconds", help, lag_seconds);
     let help = "Lag at which the archive counts as behind.";
     families.gauge("etcd_archive_lag_max_seconds", help, status.lag_max.as_secs_f64());
+
     let help = "Whether missing objects or a competing history prevent a restore of the newest state: 1 or 0.";
     families.gauge("etcd_archive_is_broken", help, f64::from(u8::from(status.is_broken)));
     let help = "Whether this member writes the archive: 1 or 0.";
     families.gauge("etcd_archive_is_writer", help, f64::from(u8::from(status.is_writer)));
+
     let help = "Failed attempts to write or delete archive objects.";
     families.counter("etcd_archive_failures_total", help, &[], as_f64(status.failures));
     let help = "Bytes written to the archive.";
@@ -396,6 +409,7 @@ fn add_process(families: &mut Families, process: &platform::Usage) {
     let files = as_f64(process.open_files);
     let files_max = as_f64(process.open_files_max);
     let virtual_max = process.virtual_max_bytes.map_or(unlimited, as_f64);
+
     let gauges = [
         ("os_fd_used", "Open file descriptors.", files),
         ("os_fd_limit", "Limit of open file descriptors.", files_max),
@@ -409,8 +423,10 @@ fn add_process(families: &mut Families, process: &platform::Usage) {
     for (name, help, value) in gauges {
         families.gauge(name, help, value);
     }
+
     let help = "User and system time of this process, in seconds.";
     families.counter("process_cpu_seconds_total", help, &[], process.cpu_seconds);
+
     if let Some((received, sent)) = process.network_bytes {
         let help = "Bytes received in the network namespace of this process.";
         families.counter("process_network_receive_bytes_total", help, &[], as_f64(received));
