@@ -71,10 +71,7 @@ impl Router {
         let reply = self.startup.as_ref()?.reply(&self.context, self.scope, parts)?;
 
         // The reply describes the cluster, so it is guarded like those of a running member.
-        let refusal = self.context.access.refusal(parts);
-        if refusal.is_some() && self.security.is_plain() {
-            return refusal;
-        }
-        Some(self.foreign_page_refusal(parts).unwrap_or(reply))
+        let refusal = self.unknown_host_refusal(parts).or_else(|| self.foreign_page_refusal(parts));
+        Some(refusal.unwrap_or(reply))
     }
 }

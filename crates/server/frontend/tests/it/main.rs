@@ -13,6 +13,8 @@ mod calls;
 #[cfg(test)]
 mod console;
 #[cfg(test)]
+mod early;
+#[cfg(test)]
 mod frames;
 #[cfg(test)]
 mod kv;
