@@ -188,8 +188,10 @@ impl Client {
         // Only the endpoint that has just responded is known to work, so it stays the first.
         let Chosen { endpoints, first } = self.chosen();
         self.set_endpoints(found)?;
-        let position = self.endpoints().iter().position(|new| *new == endpoints[first]);
-        self.begin_with(position.unwrap_or(0));
+        let shuffled = self.endpoints();
+        if let Some(position) = shuffled.iter().position(|new| *new == endpoints[first]) {
+            self.begin_with(&shuffled, position);
+        }
         Ok(())
     }
 
@@ -202,7 +204,7 @@ impl Client {
             let endpoint = &endpoints[position];
             let failure = match self.exchange.ask(endpoint, ask).await {
                 Ok(reply) if !reply.status.is_server_error() => {
-                    self.begin_with(position);
+                    self.begin_with(&endpoints, position);
                     return Ok(reply);
                 }
                 Ok(reply) => server_error(endpoint, &reply),
@@ -214,7 +216,7 @@ impl Client {
             let may_retry = repeat == Repeat::Freely || failure.is_unsent();
             failures.push(failure);
             if !may_retry {
-                self.begin_with((position + 1) % endpoints.len());
+                self.begin_with(&endpoints, (position + 1) % endpoints.len());
                 break;
             }
         }
@@ -247,8 +249,16 @@ impl Client {
         self.chosen.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn begin_with(&self, position: usize) {
-        self.chosen.lock().unwrap_or_else(PoisonError::into_inner).first = position;
+    /// Makes the next request begin with `endpoints[position]`. `endpoints` is the caller's copy of
+    /// the client's list.
+    fn begin_with(&self, endpoints: &[Endpoint], position: usize) {
+        let mut chosen = self.chosen.lock().unwrap_or_else(PoisonError::into_inner);
+
+        // The list may have been replaced since it was copied. The position may then be that of
+        // another endpoint, or be past the end.
+        if chosen.endpoints.get(position) == Some(&endpoints[position]) {
+            chosen.first = position;
+        }
     }
 }
 

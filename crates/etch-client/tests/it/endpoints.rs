@@ -191,3 +191,21 @@ async fn sync_replaces_the_endpoints_with_the_client_urls_of_the_members() {
     assert_eq!(none.sync().await, Err(Error::NoEndpoints));
     assert_eq!(none.endpoints().len(), 1);
 }
+
+#[tokio::test]
+async fn the_endpoints_may_be_replaced_by_fewer_during_a_request() {
+    let good = Scripted::start(&[&event(3)]);
+    let client = client(&[NOBODY, NOBODY, &good.url]);
+    let keys = client.keys();
+
+    // The request begins with the old list, and succeeds at a position that the new list lacks.
+    let replace = async { client.set_endpoints(vec![Endpoint::parse(NOBODY).unwrap()]) };
+    let (found, replaced) =
+        futures_util::future::join(keys.get("k", Get::default()), replace).await;
+    found.unwrap();
+    replaced.unwrap();
+
+    let error = keys.get("k", Get::default()).await.unwrap_err();
+    let Error::Unavailable(failures) = error else { panic!("{error:?}") };
+    assert_eq!(failures.0.len(), 1);
+}
