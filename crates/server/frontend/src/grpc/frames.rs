@@ -25,6 +25,9 @@ use super::preamble::Encoding;
 use super::stats::CallStats;
 use crate::upload::Upload;
 
+/// Deflate cannot shrink data by more than this factor.
+const COMPRESSION_RATIO_MAX: usize = 1032;
+
 /// The messages in a request body.
 pub(crate) struct Frames<B> {
     body: B,
@@ -53,6 +56,9 @@ pub(crate) struct Check {
     /// An error found in the received data. The error is returned after the messages before it have
     /// been passed on.
     refusal: Option<Error>,
+    /// The rest of a chunk in which a compressed message has begun or ended. It comes before the
+    /// next chunk.
+    unread: Bytes,
 }
 
 enum State {
@@ -86,6 +92,7 @@ impl Check {
             stats,
             method,
             refusal: None,
+            unread: Bytes::new(),
         }
     }
 
@@ -114,6 +121,7 @@ impl Check {
         let mut out = BytesMut::from(&data[..whole]);
         let mut rest = &data[whole..];
         while !rest.is_empty() && !matches!(self.state, State::Done) {
+            let was_compressed = self.is_in_compressed_message();
             match self.step(rest, &mut out) {
                 Ok(unread) => rest = unread,
                 Err(refusal) if out.is_empty() => return Err(refusal),
@@ -122,8 +130,19 @@ impl Check {
                     break;
                 }
             }
+
+            // A small chunk can expand to many large messages. So the caller reserves memory before
+            // each compressed message, and passes it on before the next one is decompressed.
+            if was_compressed != self.is_in_compressed_message() {
+                self.unread = data.slice_ref(rest);
+                break;
+            }
         }
         Ok(out.freeze())
+    }
+
+    fn is_in_compressed_message(&self) -> bool {
+        matches!(self.state, State::Compressed { .. })
     }
 
     /// Returns how many bytes at the start of `data` are complete uncompressed messages, which need
@@ -307,9 +326,12 @@ impl<B> Frames<B> {
 
     /// Returns the largest size that the message being received can have, or 0 between messages.
     fn expected_bytes(&self) -> usize {
-        match self.check.state {
+        match &self.check.state {
             // The size after decompression is not announced.
-            State::Compressed { .. } => self.check.limit,
+            State::Compressed { missing, bytes } => {
+                let compressed_bytes = missing + bytes.len();
+                compressed_bytes.saturating_mul(COMPRESSION_RATIO_MAX).min(self.check.limit)
+            }
             State::Prefix(_) | State::Plain(_) | State::Done => self.partial.len() + self.missing,
         }
     }
@@ -337,20 +359,20 @@ impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
                 }
             }
 
-            let checked = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                Some(Ok(frame)) => {
-                    let data = frame.into_data().unwrap_or_default();
-                    self.upload.received(data.len());
-                    self.check.take(data)
-                }
-                // A reset stream or a lost connection does not count as an invalid message.
-                Some(Err(_)) => return Poll::Ready(Some(Err(EtcdError::Canceled.into()))),
-                None => match self.check.end() {
-                    Ok(()) => return Poll::Ready(None),
-                    Err(refusal) => break refusal,
-                },
-            };
-            match checked {
+            let mut data = std::mem::take(&mut self.check.unread);
+            if data.is_empty() {
+                data = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
+                    Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+                    // A reset stream or a lost connection does not count as an invalid message.
+                    Some(Err(_)) => return Poll::Ready(Some(Err(EtcdError::Canceled.into()))),
+                    None => match self.check.end() {
+                        Ok(()) => return Poll::Ready(None),
+                        Err(refusal) => break refusal,
+                    },
+                };
+                self.upload.received(data.len());
+            }
+            match self.check.take(data) {
                 Ok(checked) => self.checked = checked,
                 Err(refusal) => break refusal,
             }
@@ -377,7 +399,11 @@ mod tests {
         let mut out = Vec::new();
         let mut run = || {
             for chunk in chunks {
-                out.extend_from_slice(&check.take(Bytes::copy_from_slice(chunk))?);
+                let mut data = Bytes::copy_from_slice(chunk);
+                while !data.is_empty() {
+                    out.extend_from_slice(&check.take(data)?);
+                    data = std::mem::take(&mut check.unread);
+                }
             }
             check.refusal.take().map_or_else(|| check.end(), Err)
         };
@@ -464,6 +490,20 @@ mod tests {
             feed(check(3, Encoding::Gzip, Shape::Unary), &[&[2, 0, 0, 0, 1, 1]]),
             Err((13, text))
         );
+    }
+
+    #[tokio::test]
+    async fn the_compressed_messages_of_one_chunk_are_decompressed_one_at_a_time() {
+        use futures_util::TryStreamExt as _;
+
+        let message = vec![0; 1 << 16];
+        let body = http_body_util::Full::new(Bytes::from(gzip(&message).repeat(8)));
+        let mut frames = Frames::new(body, check(1 << 16, Encoding::Gzip, Shape::BidiStream));
+        for _ in 0..8 {
+            assert_eq!(frames.try_next().await.unwrap().unwrap(), message);
+            assert_eq!(frames.checked.len(), 0, "later messages are held decompressed");
+        }
+        assert!(frames.try_next().await.unwrap().is_none());
     }
 
     #[test]
