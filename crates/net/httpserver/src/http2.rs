@@ -7,7 +7,7 @@
 //!             is written out or has its index in the static table, as all encoders write it, and
 //!             if it is complete in its frame; h2 refuses longer ones.
 //! Invariants: all other frames are passed on unchanged.
-//! Source:     RFC 9113 4 and 6.2, RFC 7541; docs/decisions/0040-requests-as-clients-send-them.md.
+//! Source:     RFC 9113 4 and 6.2, RFC 7541; docs/decisions/0041-http2-without-hyper.md.
 
 mod hpack;
 

@@ -9,7 +9,7 @@
 //! Invariants: hyper and this crate agree where each request begins. hyper reports the length of
 //!             each body, and if it does not, the connection ends.
 //! Source:     RFC 9112; Go `net/http` and `net/url`, compared with etcd 3.4.23;
-//!             docs/decisions/0040-requests-as-clients-send-them.md.
+//!             docs/decisions/0041-http2-without-hyper.md.
 
 mod server;
 

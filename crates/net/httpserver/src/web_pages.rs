@@ -4,7 +4,7 @@
 //! origin after it has pointed its host name there (DNS rebinding).
 //!
 //! Never:      trusts a header that a page's script can set, such as `X-Forwarded-For`.
-//! Source:     the Fetch standard; docs/decisions/0075-console-access.md.
+//! Source:     the Fetch standard; docs/decisions/0049-console.md.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -7,7 +7,7 @@
 //! Never:      reads a clock or takes a lock more than once for each batch.
 //! Invariants: memory is limited; for each follower only one measurement is in progress at a time,
 //!             with entries that were never sent to it before.
-//! Source:     etcd `etcdserver/api/v2stats`; docs/decisions/0031.
+//! Source:     etcd `etcdserver/api/v2stats`; docs/internals/differences.md.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -6,7 +6,7 @@
 //! Never:      HTTP or framing; runs bcrypt on a thread that serves clients.
 //! Invariants: a handler runs only after the checks in its row of the table; a write carries the
 //!             name of its user through the log.
-//! Source:     etcd's v3 API; docs/decisions/0044-one-table-of-methods.md.
+//! Source:     etcd's v3 API; ARCHITECTURE.md.
 
 mod dispatch;
 mod method;

@@ -1,7 +1,7 @@
 //! Runs the steps' queries: calls to peers, and hashes on a read thread.
 //!
 //! Never:      retries a query, or acts on a response.
-//! Source:     docs/decisions/0058-background-work-in-steps.md.
+//! Source:     docs/decisions/0046-one-member-two-drivers.md.
 
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};

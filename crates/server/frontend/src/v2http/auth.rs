@@ -7,7 +7,7 @@
 //! Invariants: a request with an unknown user name takes as long as one with a wrong password. If
 //!             several clients change one user or role at the same time, all changes are kept; etcd
 //!             loses some of them.
-//! Source:     etcd 3.4's v2 API; docs/decisions/0030-v2-auth.md.
+//! Source:     etcd 3.4's v2 API; docs/internals/differences.md.
 
 mod access;
 mod error;

@@ -1,6 +1,6 @@
 //! `/v2/members`, `/v2/machines` and `/v2/leader`: lists and changes the members of the cluster.
 //!
-//! Source:     `/v2/leader` as in etcd 0.4 (docs/decisions/0031).
+//! Source:     `/v2/leader` as in etcd 0.4 (docs/internals/differences.md).
 
 use ::http::request::Parts;
 use ::http::{Method, StatusCode};

@@ -142,7 +142,7 @@ async fn v2_responses_match_a_transcript_recorded_from_etcd() {
         let Exchange { line, method, target, headers, body, reply } = exchange;
         if target == "/v2/leader" {
             // This server handles `/v2/leader` like etcd 0.4, not like the recorded etcd
-            // (docs/decisions/0031).
+            // (docs/internals/differences.md).
             continue;
         }
         let mut request = Request::builder().method(method.as_str()).uri(&target);

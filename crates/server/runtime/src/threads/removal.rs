@@ -17,7 +17,7 @@ use crate::threads::stop::{Stop, StopReason};
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
     /// This member has applied its removal, and the client that requested it has the reply.
-    /// Normally another member refuses a message shortly after that (decision 0031). etcd does not
+    /// Normally another member refuses a message shortly after that (decision 0025). etcd does not
     /// wait for a refusal, but always for one second.
     Applied,
     /// Another member has refused a message of this member. If this member was disconnected at the
