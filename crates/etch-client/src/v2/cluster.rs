@@ -211,8 +211,8 @@ impl Client {
                 Err(failure) => failure,
             };
 
-            // A request that may have been executed ends here. The next request then begins with
-            // another endpoint, or it would fail in the same way.
+            // Unless it is safe to repeat, a request that may have been executed ends here. The
+            // next request then begins with another endpoint, or it would fail in the same way.
             let may_retry = repeat == Repeat::Freely || failure.is_unsent();
             failures.push(failure);
             if !may_retry {

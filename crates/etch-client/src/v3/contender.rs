@@ -264,7 +264,8 @@ impl Drop for Contender {
         let Some(state) = all.get_mut(&self.queue.key) else { return };
         state.users -= 1;
 
-        // A held entry has no `Contender`, but a later cleanup must know that it is held.
+        // A held entry may outlive all its `Contender`s, but a later cleanup must know that it is
+        // held.
         if state.users == 0 && state.held.is_none() {
             all.remove(&self.queue.key);
         }

@@ -62,7 +62,7 @@ impl Client {
     pub async fn mirror(&self, prefix: impl AsRef<[u8]>) -> Result<Mirror, Error> {
         let prefix = op::owned(prefix);
 
-        // The listing is certain to contain only the changes made before it began.
+        // Only the changes made before the listing began are certain to be in it.
         let (confirmations, confirmed_at) = watch::channel(Instant::now());
         let (sender, states) = watch::channel(Ok(Arc::new(load(self, &prefix).await?)));
 

@@ -68,7 +68,7 @@ impl Client {
         }
 
         loop {
-            // A page with one key cannot be made smaller, so it may have any size.
+            // A page with one key cannot be made smaller, so only the client's own limit applies.
             let bytes_max = if request.limit > 1 { PAGE_MAX_BYTES } else { usize::MAX };
             match self.with_response_limit(bytes_max).range(request.clone()).await {
                 Err(error) if error.is_too_large() && request.limit > 1 => {

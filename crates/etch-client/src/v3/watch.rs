@@ -222,8 +222,8 @@ impl Watcher {
     async fn receive(&mut self) -> Result<WatchResponse, Error> {
         loop {
             if let Some((member, stream)) = &mut self.stream {
-                // The check comes first, so that a change of history is reported before any further
-                // event.
+                // The check is polled first, so that a busy stream cannot delay its start or its
+                // result.
                 let wakeup = tokio::select! {
                     biased;
                     wakeup = self.checker.wait(member.stream_count()) => wakeup,

@@ -38,7 +38,8 @@ impl Input {
     }
 
     /// Continues reading an HTTP/2 connection; `first` has the bytes that have already been read
-    /// from it. The connection keeps `slot` until it ends, and never counts as idle.
+    /// from it. The connection keeps `slot` until it ends, and is not closed because too many are
+    /// idle.
     #[must_use]
     pub fn http2(first: Vec<u8>, slot: ConnectionSlot) -> Self {
         let request_hook = RequestHook::default();
