@@ -15,6 +15,7 @@ use config::{Config, ProxyMode};
 use frontend::Limits;
 use http::Version;
 use httpserver::ConnectionSlots;
+use nix::sys::signal::Signal;
 use peers::Connector;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -29,7 +30,6 @@ use crate::ports::ClientPort;
 use crate::ready::notify_ready;
 use crate::run::Exit;
 use crate::secure::{Client, Connection, Frontend, ListenerProtocol, Serving, Stream};
-use crate::shutdown;
 
 /// File descriptors needed per client: its own connection, one to a member, and an idle one kept
 /// for the next request.
@@ -42,30 +42,25 @@ pub(crate) fn is_wanted(config: &Config, owner: Option<DataOwner>) -> bool {
 }
 
 /// Runs the proxy, which serves clients until a signal stops the process.
-pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exit, StartError> {
+pub(crate) async fn serve(
+    config: &Config,
+    ports: Vec<ClientPort>,
+    mut signal: impl Future<Output = Signal> + Unpin,
+) -> Result<Exit, StartError> {
     tracing::info!("proxy: this proxy supports v2 API only!");
     if config.dns.is_some() {
         tracing::warn!("a v2 proxy does not serve --listen-dns; give that flag to the members");
     }
 
-    let dialer = Arc::new(Dialer::new(&config.proxy.tls)?);
-    let has_peer_tls =
-        config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
-    let file = ClusterFile::below(&config.flags.data_dir)?;
-    let peer_urls = peer_urls(config, &file).await?;
     let clients_max = crate::descriptors::for_clients(config) / DESCRIPTORS_PER_CLIENT;
     let clients_max = clients_max.clamp(1, Semaphore::MAX_PERMITS);
-    let proxy = Proxy::start(Setup {
-        requests_max: clients_max,
-        settings: config.proxy.clone(),
-        origins: listed_origins(config),
-        pages: web_pages(config),
-        peer_urls,
-        file,
-        clients: Arc::clone(&dialer) as Arc<dyn Connector>,
-        peers: if has_peer_tls { Arc::new(Dialer::to_peers(config)?) } else { dialer },
-    })
-    .await;
+
+    // Finding the members may take any length of time.
+    let proxy = tokio::select! {
+        biased;
+        signal = &mut signal => return Ok(Exit::by_signal(signal)),
+        proxy = start(config, clients_max) => proxy?,
+    };
 
     let limits = ConnectionLimits {
         connections: Arc::new(Semaphore::new(clients_max)),
@@ -91,10 +86,31 @@ pub(crate) async fn serve(config: &Config, ports: Vec<ClientPort>) -> Result<Exi
     notify_ready();
 
     // Each listener's task ends after the last of its connections.
-    let signal = shutdown::requested().await;
+    let signal = signal.await;
     stop.send_replace(true);
     while accepting.join_next().await.is_some() {}
     Ok(Exit::by_signal(signal))
+}
+
+/// Finds the members, and returns the proxy that forwards to them.
+async fn start(config: &Config, clients_max: usize) -> Result<Proxy, StartError> {
+    let dialer = Arc::new(Dialer::new(&config.proxy.tls)?);
+    let has_peer_tls =
+        config.security.to_peers.ca.is_some() || config.security.to_peers.cert.is_some();
+    let file = ClusterFile::below(&config.flags.data_dir)?;
+    let peer_urls = peer_urls(config, &file).await?;
+
+    let setup = Setup {
+        requests_max: clients_max,
+        settings: config.proxy.clone(),
+        origins: listed_origins(config),
+        pages: web_pages(config),
+        peer_urls,
+        file,
+        clients: Arc::clone(&dialer) as Arc<dyn Connector>,
+        peers: if has_peer_tls { Arc::new(Dialer::to_peers(config)?) } else { dialer },
+    };
+    Ok(Proxy::start(setup).await)
 }
 
 /// Returns the peer URLs from which the proxy can request the member list.

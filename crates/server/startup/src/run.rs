@@ -97,22 +97,29 @@ pub fn run(
         .map_err(|source| StartError::System { operation: "start runtime", source })?;
 
     let exit = runtime.block_on(async move {
+        // As PID 1, a process ignores each signal for which it has no handler. So every phase that
+        // may wait also waits for this future.
+        let signal = pin!(shutdown::requested());
+
         renewal::prepare(&config.security)?;
         if is_proxy {
             let clients = ports::for_clients(&mut config)?;
-            return proxy_mode::serve(&config, clients).await;
+            return proxy_mode::serve(&config, clients, signal).await;
         }
-        serve(config, audit).await
+        serve(config, audit, signal).await
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
     exit
 }
 
 /// Runs a member, from binding its ports to its shutdown.
-async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit, StartError> {
+async fn serve(
+    mut config: Config,
+    audit: Option<Arc<dyn Audit>>,
+    mut signal: impl Future<Output = Signal> + Unpin,
+) -> Result<Exit, StartError> {
     let api_options = api::Options { audit, ..api_options::load(&config)? };
-    let failed = |source| StartError::System { operation: "start tracing", source };
-    let exporter = config.tracing.as_ref().map(Exporter::start).transpose().map_err(failed)?;
+    let exporter = start_exporter(&config)?;
 
     // Binding replaces port 0 in `config`, so it precedes everything that reads the URLs.
     let peers = ports::for_peers(&mut config)?;
@@ -128,14 +135,16 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
         .transpose()?;
 
     // Open the data directory. This may wait for other members for any length of time.
-    let mut signal = pin!(shutdown::requested());
     let ports = Ports { peers: &peers, clients: &clients };
-    let opened =
-        open_checked(&config, &mut options, &client, automatic.as_ref(), ports, &mut signal).await;
+    let opened = tokio::select! {
+        biased;
+        signal = &mut signal => return Ok(Exit::by_signal(signal)),
+        opened = open_checked(&config, &mut options, &client, automatic.as_ref(), ports) => opened,
+    };
     let Opened { booted, known: initial_members } = match opened {
         Err(StartError::Bootstrap(error)) if bootstrap::v2::falls_back(&config, &error) => {
             drop((peers, dns));
-            return proxy_mode::serve(&config, clients).await;
+            return proxy_mode::serve(&config, clients, signal).await;
         }
         Err(error) => return Err(error),
         Ok(ControlFlow::Break(exit)) => return Ok(exit),
@@ -194,6 +203,12 @@ async fn serve(mut config: Config, audit: Option<Arc<dyn Audit>>) -> Result<Exit
     }
 }
 
+/// Starts the exporter of traces, if tracing is on.
+fn start_exporter(config: &Config) -> Result<Option<Exporter>, StartError> {
+    let exporter = config.tracing.as_ref().map(Exporter::start).transpose();
+    exporter.map_err(|source| StartError::System { operation: "start tracing", source })
+}
+
 /// Returns what automatic membership must act on after the member has stopped, if anything.
 /// `diagnosed` is what it has found itself while the member was running.
 fn final_ending(handle: &Handle, exit: &Exit, diagnosed: Option<Ending>) -> Option<Ending> {
@@ -209,33 +224,22 @@ async fn open_checked(
     client: &Client,
     automatic: Option<&Automatic>,
     ports: Ports<'_>,
-    signal: impl Future<Output = Signal>,
 ) -> Result<ControlFlow<Exit, Opened>, StartError> {
     if let Some(automatic) = automatic {
-        return tokio::select! {
-            signal = signal => Ok(ControlFlow::Break(Exit::by_signal(signal))),
-            opened = automatic.open(options, ports) => opened,
-        };
+        return automatic.open(options, ports).await;
     }
 
-    let mut signal = pin!(signal);
     let opened = if options.force_new_cluster {
-        // This may wait for the other members, so it must not delay a stop.
-        tokio::select! {
-            opened = force::open(config, options, client, ports) => opened?,
-            signal = &mut signal => return Ok(ControlFlow::Break(Exit::by_signal(signal))),
-        }
+        force::open(config, options, client, ports).await?
     } else {
+        // Record that this start has no `--force-new-cluster`, so that a later use of the flag
+        // counts as new.
         force::forget(options)?;
         open::or_bootstrap(config, options, client).await?
     };
 
     // If the data is a copy of a running member's, only a signal ends this wait.
-    tokio::select! {
-        biased;
-        checked = original::hold_back_copy(config, client, &opened, ports) => checked?,
-        signal = signal => return Ok(ControlFlow::Break(Exit::by_signal(signal))),
-    }
+    original::hold_back_copy(config, client, &opened, ports).await?;
     Ok(ControlFlow::Continue(opened))
 }
 

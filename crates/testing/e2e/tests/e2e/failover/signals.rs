@@ -23,6 +23,32 @@ fn a_signal_stops_the_server_without_data_loss() {
     }
 }
 
+/// The kernel discards a signal for which PID 1 has no handler. This needs root.
+#[cfg(feature = "real")]
+#[test]
+fn pid_1_stops_on_a_signal_while_it_waits_for_other_members() {
+    let discovery = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    discovery.set_nonblocking(true).expect("a listener that does not block");
+    let url = format!("http://{}/token", discovery.local_addr().expect("an address"));
+
+    for proxy in ["off", "on"] {
+        let directory = e2e::TempDir::new("pid-1");
+        let mut command = std::process::Command::new("unshare");
+        command.args(["--pid", "--fork", "--kill-child"]).arg(Program::Ours.path());
+        command.args(["--proxy", proxy, "--discovery", &url]).current_dir(directory.path());
+        for flag in ["listen-peer", "listen-client", "advertise-client"] {
+            command.arg(format!("--{flag}-urls=http://127.0.0.1:0"));
+        }
+        let mut etcd = e2e::Process::spawn("etcd", command, &directory.join("etcd.log"));
+        let _unanswered =
+            e2e::eventually("a discovery request", TIMEOUT, || discovery.accept().ok());
+
+        // `unshare` itself ignores the signal, and returns the exit code of its child.
+        etcd.signal_group(Signal::SIGTERM);
+        assert_eq!(etcd.wait(TIMEOUT), Exit::Code(0), "{}", etcd.log());
+    }
+}
+
 #[test]
 fn a_leader_hands_over_before_it_stops() {
     let mut cluster = Cluster::start("hand-over", Program::Ours, 3);
