@@ -329,7 +329,7 @@ impl Client {
         let send = |channel| self.exchange(channel, method, Request::new(raw::encode(&request)));
         let mut response = send(channel).await;
 
-        // A learner cannot authenticate users. This client may have been narrowed to that learner,
+        // By default a learner refuses logins. This client may have been narrowed to that learner,
         // so look for a voter among the original endpoints.
         let others = self.original_members().all();
         let is_from_learner =
@@ -343,7 +343,7 @@ impl Client {
                 self.login().keep(response.token.clone(), password);
                 Ok(Some(response.token))
             }
-            // If auth is disabled, requests of a user need no token.
+            // Auth is disabled, so there is no token. `token` decides what later requests carry.
             Err(status) if is_without_auth(&status) => {
                 self.login().keep_disabled();
                 Ok(None)

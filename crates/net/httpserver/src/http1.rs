@@ -58,9 +58,9 @@ impl Http1Input {
         self.requests = Requests::Sized(u64::MAX);
     }
 
-    /// Gives hyper the next bytes of the connection. hyper also sees the end of the stream when the
-    /// client sends something that cannot be a request, or when the server closes the connection
-    /// because too many are idle.
+    /// Gives hyper the next bytes of the connection. hyper also sees the end of the stream when a
+    /// request begins with a TLS handshake or an unfinished, overlong method, or when the server
+    /// closes the connection because too many are idle.
     ///
     /// # Errors
     /// Fails if reading from the stream fails, if a request head arrives too slowly, or if it is

@@ -61,9 +61,9 @@ impl Input {
         }
     }
 
-    /// Reads the next checked bytes of the connection. It also reports the end of the stream when
-    /// an HTTP/1 client sends something that cannot be a request, or when the server closes an
-    /// HTTP/1 connection because too many are idle.
+    /// Reads the next checked bytes of the connection. With HTTP/1, it also reports the end of the
+    /// stream when a request begins with a TLS handshake or an unfinished, overlong method, or when
+    /// the server closes the connection because too many are idle.
     ///
     /// # Errors
     /// Fails if reading from the stream fails, if a request head arrives too slowly, if it is

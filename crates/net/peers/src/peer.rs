@@ -164,6 +164,8 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
+    /// Starts the pipeline to another member. Only a [`Relation::Member`] also gets streams and
+    /// probes.
     pub(crate) fn start(
         shared: &Arc<Shared>,
         id: NodeId,

@@ -348,13 +348,14 @@ impl Call {
                 .propose_encoded(self.handle().client(), id, data.clone(), stamp_bytes)
                 .await;
 
-            // Apply refuses an entry if users or roles have changed, or auth was enabled, since the
-            // check. Such an entry had no effect, so it is safe to propose it again.
+            // Apply may refuse an entry because users or roles have changed, or auth was enabled,
+            // since the check. Such an entry had no effect, so it is safe to propose it again.
             let is_outdated =
                 matches!(outcome, Err(EtcdError::AuthOldRevision | EtcdError::UserEmpty))
                     && !self.checks.is_current(self.parties());
             if !is_outdated || retries == RETRIES_MAX {
                 return match outcome {
+                    // Apply has left the key-value pairs out of this response, so read them now.
                     Ok(done) if matches!(done.response, apply::Response::Unread(_)) => {
                         Box::pin(self.complete(done)).await
                     }

@@ -71,7 +71,8 @@ pub(crate) fn adopt_credentials(headers: &mut HeaderMap) -> bool {
     true
 }
 
-/// Serves a file, or validates an API request and strips the console prefix from its path.
+/// Serves a file or `/access`. Checks any other request against the visitor's rights, and strips the
+/// console prefix from its path.
 pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Parts) -> Route {
     if let Some(reply) = screen(parts) {
         return Route::Done(reply);

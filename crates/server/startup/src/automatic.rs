@@ -126,8 +126,8 @@ impl Automatic {
 
     /// Stages a cluster of one member from this member's data.
     async fn recover(&self, state: VolumeState) -> Result<(), StartError> {
-        // The order is cleared first. After a failure or a crash, the next start then checks again
-        // whether the majority is lost.
+        // `is_recovering` is cleared first. After a failure or a crash, the next start then checks
+        // again whether the majority is lost.
         let is_damaged = state.is_damaged;
         self.volume.save(&VolumeState { is_recovering: false, ..state }).map_err(volume_error)?;
 

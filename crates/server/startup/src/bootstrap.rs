@@ -139,14 +139,15 @@ async fn plan_new_cluster(
     Ok(Plan { bootstrap_data, peers: members })
 }
 
-/// Handles peers that belong to the cluster `running` instead of the `new` one. Fails if that
-/// cluster expects this member, and otherwise only warns.
+/// Handles peers that belong to the cluster `running` instead of the `new` one. Does nothing if no
+/// member of that cluster has started. Otherwise fails if it expects this member, and warns if not.
 fn check_other_cluster(
     running: ClusterId,
     new: ClusterId,
     members: &[Member],
     own_urls: Option<&Vec<String>>,
 ) -> Result<(), StartError> {
+    // While that cluster bootstraps, its initial members cannot be told from an added one.
     if !members.iter().any(has_started) {
         return Ok(());
     }

@@ -145,7 +145,8 @@ impl Probes {
         text(StatusCode::SERVICE_UNAVAILABLE, format!("[-]membership failed: {reason}\n"))
     }
 
-    /// Returns the missing peers, or else a membership problem, which explains more.
+    /// Returns the membership problem if there is one, because it explains more than the missing
+    /// peers do. Otherwise returns those peers.
     fn waiting(&self, reason: String) -> Waiting {
         match &self.waiting {
             Some(waiting) if reason == RUNNING => waiting.borrow().clone(),

@@ -102,6 +102,8 @@ fn open_with_retry(
     let mut has_warned = false;
     loop {
         let open = || boot::open(options, bootstrap_data);
+
+        // Huge pages speed up loading a large database, but waste memory that a small member lacks.
         let has_room = options.store.total_bytes >= HUGE_PAGES_STORE_BYTES_MIN;
         let opened =
             if has_room { platform::with_huge_pages(&options.paths.db(), open) } else { open() };

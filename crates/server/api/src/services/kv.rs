@@ -107,6 +107,9 @@ pub(crate) async fn txn(call: &mut Call, request: pb::TxnRequest) -> Result<pb::
     // As in `put`, the reservations are held until the write is applied.
     let _pass = limits::pass(call, Write::Txn(&request)).await?;
     let _space = call.handle().check_txn_space(&request).await?;
+
+    // A small transaction can have a large effect or response. That memory is reserved now, while
+    // the transaction can still be rejected.
     if txn_memory::may_need_much(&request) {
         Box::pin(txn_memory::reserve(call, &request)).await?;
     }

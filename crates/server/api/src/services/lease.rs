@@ -12,6 +12,7 @@ use crate::error::Result;
 use crate::reply;
 pub(crate) use renewals::keep_alive;
 
+/// Grants a lease. The caller has identified the user, and a grant needs no further permission.
 pub(crate) async fn grant(
     call: &mut Call,
     mut request: pb::LeaseGrantRequest,

@@ -54,6 +54,7 @@ impl PartWriter {
             }
         }
 
+        // The response's memory stays reserved until this chunk has been sent.
         let text = self.response.chunk(std::mem::take(&mut self.out));
         Ok(Chunk { text, is_last: self.objects.is_empty() })
     }

@@ -38,7 +38,8 @@ pub(crate) async fn respond(handle: &Handle, request: PeerRequest) -> Option<Pee
     };
 
     Some(match for_peers(handle, Revision(body.revision)).await {
-        // Every check of Go's etcd skips a peer that responds with an error.
+        // Go's etcd may hash a compacted store without keys differently, and would report
+        // corruption. Its checks skip a peer that responds with an error.
         Ok((hash, _)) if hash.may_be_ambiguous && !body.etch => {
             text(StatusCode::CONFLICT, "hashes of an empty, compacted store are not comparable")
         }

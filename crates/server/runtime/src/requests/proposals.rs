@@ -132,8 +132,8 @@ impl Handle {
     /// Proposes a v3 request with the permissions of `root`, and waits until it is applied.
     ///
     /// # Errors
-    /// The error that every member computed for the request, or the reason why the outcome of the
-    /// proposal is unknown.
+    /// The error that every member computed for the request, or the reason why it was not proposed,
+    /// or why its outcome is unknown.
     pub fn propose(
         &self,
         request: InternalRaftRequest,
@@ -206,8 +206,8 @@ impl Handle {
     /// Proposes a v2 request and waits until it is applied.
     ///
     /// # Errors
-    /// The reason why the outcome of the proposal is unknown. Errors of the v2 store are part of
-    /// the returned outcome.
+    /// The reason why the request was not proposed, or why its outcome is unknown. Errors of the v2
+    /// store are part of the returned outcome.
     pub fn propose_v2(
         &self,
         mut request: V2Request,
@@ -229,6 +229,7 @@ impl Handle {
             }
             match self.submit(&self.client(), id, data, V2_REQUEST_MAX_BYTES).await?.reply? {
                 Reply::V2(result) => Ok(result.map(|event| *event).map_err(|error| *error)),
+                // A v2 entry always gets a v2 reply, so this would be a bug.
                 Reply::V3(_) | Reply::Members(_) => Err(EtcdError::Unhealthy),
             }
         }

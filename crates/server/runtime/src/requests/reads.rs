@@ -256,8 +256,8 @@ impl Handle {
         .await
     }
 
-    /// Waits until all applied entries have their rows. Returns these, and what `look` finds in the
-    /// store at the same moment.
+    /// Returns a point-in-time view of all rows, and what `look` finds in the store at the same
+    /// moment. Waits while a large delete has not written all its tombstones.
     pub(crate) async fn all_rows<R: Send + 'static>(
         &self,
         look: impl FnOnce(&Shared, &mvcc::Store) -> R + Copy + Send + 'static,

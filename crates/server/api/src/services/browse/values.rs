@@ -36,7 +36,8 @@ pub(crate) async fn history(
         v3_history(call, &request.key, Revision(before)).await
     };
 
-    // Both stores return more than a page if more changes exist.
+    // Changes beyond a page are left for the next request. A v2 search that has run out of time
+    // may return fewer, and has set `next` itself.
     if response.changes.len() > CHANGES_MAX {
         response.changes.truncate(CHANGES_MAX);
         response.next = response.changes[CHANGES_MAX - 1].revision;

@@ -136,63 +136,66 @@ fn add_watch_sends(families: &mut Families, c: &Stats) {
 }
 
 fn histograms(stats: &Stats) -> [(&'static str, &'static str, Observed); 16] {
-    let c = stats;
     [
-        ("etcd_disk_wal_fsync_duration_seconds", "WAL fsync latency.", seconds(&c.wal_syncs)),
-        ("etcd_disk_wal_write_duration_seconds", "WAL write latency.", seconds(&c.wal_writes)),
+        ("etcd_disk_wal_fsync_duration_seconds", "WAL fsync latency.", seconds(&stats.wal_syncs)),
+        ("etcd_disk_wal_write_duration_seconds", "WAL write latency.", seconds(&stats.wal_writes)),
         (
             "etcd_disk_backend_commit_duration_seconds",
             "Database commit latency.",
-            seconds(&c.commits),
+            seconds(&stats.commits),
         ),
         (
             "etcd_disk_backend_snapshot_duration_seconds",
             "Time to read the whole database for a snapshot.",
-            seconds(&c.database_reads),
+            seconds(&stats.database_reads),
         ),
-        ("etcd_snap_fsync_duration_seconds", "Snapshot write latency.", seconds(&c.snap_syncs)),
+        ("etcd_snap_fsync_duration_seconds", "Snapshot write latency.", seconds(&stats.snap_syncs)),
         (
             "etcd_snap_db_fsync_duration_seconds",
             "Time to fsync a received database.",
-            seconds(&c.snap_db_syncs),
+            seconds(&stats.snap_db_syncs),
         ),
         (
             "etcd_snap_db_save_total_duration_seconds",
             "Time to receive a database, from first byte to last fsync.",
-            seconds(&c.snap_db_saves),
+            seconds(&stats.snap_db_saves),
         ),
         (
             "etcd_debugging_snap_save_marshalling_duration_seconds",
             "Time to encode a snapshot file.",
-            seconds(&c.snap_encodings),
+            seconds(&stats.snap_encodings),
         ),
         (
             "etcd_debugging_snap_save_total_duration_seconds",
             "Time to encode and write a snapshot file.",
-            seconds(&c.snap_saves),
+            seconds(&stats.snap_saves),
         ),
         (
             "etcd_mvcc_hash_rev_duration_seconds",
             "Time to hash the history up to a revision.",
-            seconds(&c.revision_hashes),
+            seconds(&stats.revision_hashes),
         ),
-        ("etcd_mvcc_hash_duration_seconds", "Time to hash the database.", seconds(&c.hashes)),
-        ("etcd_disk_backend_defrag_duration_seconds", "Defrag duration.", seconds(&c.defragments)),
-        ("etcd_debugging_lease_ttl_total", "TTLs of granted leases.", seconds(&c.lease_ttls)),
+        ("etcd_mvcc_hash_duration_seconds", "Time to hash the database.", seconds(&stats.hashes)),
+        (
+            "etcd_disk_backend_defrag_duration_seconds",
+            "Defrag duration.",
+            seconds(&stats.defragments),
+        ),
+        ("etcd_debugging_lease_ttl_total", "TTLs of granted leases.", seconds(&stats.lease_ttls)),
         (
             "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
             "Compaction duration, from first to last batch.",
-            milliseconds(&c.compactions),
+            milliseconds(&stats.compactions),
         ),
         (
             "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
             "How long each compaction batch blocked the store.",
-            milliseconds(&c.compaction_pauses),
+            milliseconds(&stats.compaction_pauses),
         ),
         (
             "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
             "Pause per compaction batch; the index and database are compacted together.",
-            milliseconds(&c.index_pauses),
+            milliseconds(&stats.index_pauses),
         ),
     ]
 }
