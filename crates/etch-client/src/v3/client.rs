@@ -73,8 +73,8 @@ pub struct Client {
     response_max_bytes: usize,
     reporter: Option<Reporter>,
     pub(super) password_source: Option<PasswordSource>,
-    /// Sent with each request.
-    pub(super) metadata: Option<(&'static str, Arc<str>)>,
+    /// The names and values that are sent with each request.
+    pub(super) metadata: Vec<(&'static str, Arc<str>)>,
 }
 
 debug_only!(Client, |it| { endpoints: it.endpoints(), user: it.user(), time_limit: it.time_limit });
@@ -127,7 +127,7 @@ impl Client {
             response_max_bytes,
             reporter: None,
             password_source: None,
-            metadata: None,
+            metadata: Vec::new(),
         })
     }
 
@@ -181,7 +181,9 @@ impl Client {
     }
 
     pub(super) fn with_metadata(&self, name: &'static str, value: String) -> Self {
-        Self { metadata: Some((name, value.into())), ..self.clone() }
+        let mut client = self.clone();
+        client.metadata.push((name, value.into()));
+        client
     }
 
     /// Returns a client that asks only one of its endpoints.
@@ -260,7 +262,7 @@ impl Client {
         self.v2_with(self.credentials(), self.shared.tls.clone())
     }
 
-    /// Asks the first endpoint why it serves no clients, and returns the body of `/etch/waiting`.
+    /// Asks one of the endpoints why it serves no clients, and returns the body of `/etch/waiting`.
     /// This needs no login. Returns `None` if the member is ready, runs Go's etcd, or does not
     /// respond within the dial timeout.
     #[cfg(feature = "v2")]

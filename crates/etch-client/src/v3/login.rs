@@ -355,7 +355,7 @@ impl Client {
     fn metadata(&self, token: Option<&str>) -> Result<MetadataMap, Status> {
         let mut metadata = MetadataMap::new();
         let token = token.map(|token| ("token", token));
-        let extra = self.metadata.as_ref().map(|(name, value)| (*name, &**value));
+        let extra = self.metadata.iter().map(|(name, value)| (*name, &**value));
 
         for (name, value) in token.into_iter().chain(extra) {
             let value = MetadataValue::try_from(value).map_err(|_| {
@@ -375,4 +375,18 @@ fn is_simple(token: &str) -> bool {
 fn is_without_auth(status: &Status) -> bool {
     Reason::of(status.message()) == Some(Reason::AuthDisabled)
         || status.code() == Code::Unimplemented
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Client, Config};
+
+    #[tokio::test]
+    async fn a_client_that_is_narrowed_twice_sends_both_headers() {
+        let client = Client::new(Config::new(vec!["127.0.0.1:1".to_owned()])).unwrap();
+        let metadata = client.requiring_leader().reverting().metadata(None).unwrap();
+
+        assert!(metadata.contains_key("hasleader"));
+        assert!(metadata.contains_key("etch-cause"));
+    }
 }
