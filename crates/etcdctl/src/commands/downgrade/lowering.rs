@@ -36,7 +36,8 @@ pub(super) async fn wait(session: &Session, target: &str) -> Result<(), Stop> {
             let names = pending.join(", ");
             let text =
                 format!("the downgrade has begun, but {names} did not confirm version {target}");
-            let hint = "no member may be down: start all of them, and run this command again";
+            let hint = "no member may be down: start all of them, and run this command again until \
+                 it succeeds, or says that no downgrade is needed";
             return Err(Stop::error(FAILED, text).with_hint(hint));
         }
         sleep(POLL_INTERVAL).await;
