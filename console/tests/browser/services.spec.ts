@@ -209,5 +209,7 @@ test("a service has the instances that DNS gives for it, and the filter follows 
 
   await ui.page.setViewportSize({ width: 390, height: 760 });
   await ui.go(`services?service=${ZONE}${long}green`);
-  await expect(ui.page.getByText(ui.t("passingState"))).toBeInViewport({ ratio: 1 });
+  await expect(ui.page.getByText(ui.t("passingState"), { exact: true })).toBeInViewport({
+    ratio: 1,
+  });
 });
