@@ -65,7 +65,8 @@ impl<B: Body + Send + Unpin + 'static> Body for DrainedBody<B> {
 
 impl<B: Body + Send + Unpin + 'static> Drop for DrainedBody<B> {
     fn drop(&mut self) {
-        // A client that waits for `100 Continue` is not sending, and a read would invite it to.
+        // A client that waits for `100 Continue` is not sending, and reading the body would tell
+        // that client to start.
         let Some(body) = self.body.take() else { return };
         if body.is_end_stream() || self.is_held_back {
             return;

@@ -164,7 +164,8 @@ impl Http1Input {
             return Poll::Ready(read);
         }
 
-        // Nothing has arrived. Between requests, the client may stay idle until too many others are.
+        // Nothing has arrived. Between requests, the client may stay idle until too many
+        // connections are idle.
         let unread = self.buffer.unread();
         if self.requests.is_between(unread) {
             self.head_due = None;
@@ -181,7 +182,7 @@ impl Http1Input {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
 
-        // A body has no time limit here. That is left to its handler.
+        // A body has no time limit here. The request's handler must limit that time.
         self.head_due = None;
         Poll::Pending
     }

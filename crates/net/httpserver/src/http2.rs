@@ -294,7 +294,8 @@ fn misread_value(literal: &Literal, block: &[u8]) -> Option<Vec<u8>> {
     }
     let value = if literal.is_coded { hpack::decode(encoded)? } else { encoded.to_vec() };
 
-    // A path that only looks like a placeholder would be restored to another request's target.
+    // A client may send a path that looks like a placeholder. Without a rewrite, the server would
+    // replace that path with another request's target.
     let is_misread = if is_path {
         target::is_misread(&value) || value.starts_with(PLACEHOLDER)
     } else {

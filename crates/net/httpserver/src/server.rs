@@ -127,8 +127,9 @@ pub async fn serve_connection<S, H: Handler>(
         return;
     }
 
-    // Anything else is served as HTTP/1. hyper consumes the socket, so keep a probe to reach the
-    // socket afterwards. Each request gets a probe too, to notice a disconnect or to upgrade.
+    // Anything else is served as HTTP/1. hyper consumes the socket, so keep a `ClientProbe` to
+    // reach the socket afterwards. Each request gets a probe too, to notice a disconnect or to
+    // upgrade.
     let input = Input::http1(first, slot, limits.start_timeout);
     let request_hook = input.request_hook();
     let socket = Socket::new(input, None, remote, stream, Arc::clone(&activity));

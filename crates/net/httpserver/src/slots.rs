@@ -182,8 +182,8 @@ impl Taken {
             return;
         }
 
-        // `close_longest_idle` may end the idle period at the same time. Only the one who replaces
-        // its number lowers the count.
+        // `close_longest_idle` may end the idle period at the same time. Only the side that clears
+        // `idle_period` lowers `idle_count`.
         let period = self.state.idle_period.swap(0, Ordering::Relaxed);
         if period > 0 {
             self.slots.idle_count.fetch_sub(1, Ordering::Relaxed);

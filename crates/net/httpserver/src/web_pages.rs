@@ -38,8 +38,8 @@ pub struct WebPages {
 
 impl WebPages {
     /// Returns the error message if a foreign page sends this request over loopback. Requests over
-    /// a network are not refused, because such servers have clients with pages of their own.
-    /// `is_plain` tells whether the connection lacks TLS.
+    /// a network are not refused, because a server on a network may have clients that are web
+    /// pages. `is_plain` tells whether the connection lacks TLS.
     pub fn refusal(
         &self,
         parts: &Parts,
@@ -77,7 +77,7 @@ impl WebPages {
         let site = parts.headers.get(FETCH_SITE);
         let is_same_origin = site.is_some_and(|site| site == "same-origin" || site == "none");
 
-        // After DNS rebinding, a request names the other site as its host. That is possible only
+        // After DNS rebinding, a request names the other site as its host. Rebinding works only
         // without TLS, because this server has no certificate for that name.
         let authority = authority_of(parts);
         let is_own_host = !is_plain || host_name(authority).is_some_and(|host| self.is_own(host));

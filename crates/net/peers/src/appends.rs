@@ -150,8 +150,8 @@ impl Follower {
         self.timing.lock().latency
     }
 
-    /// Starts a latency measurement for sent entries, unless one is in progress. The argument is the
-    /// last of the entries; no earlier message may have contained it.
+    /// Starts a latency measurement for sent entries, unless one is in progress. The argument is
+    /// the last of the entries; no earlier message may have contained that entry.
     pub(crate) fn sending(&self, (term, index): Position) {
         if self.awaited.load(Ordering::Relaxed) == 0 {
             self.timing.lock().sample = Some((term, Instant::now()));

@@ -74,7 +74,8 @@ impl CallPool {
     ) -> Result<PeerResponse, NoResponse> {
         let _slot = self.slots.acquire().await.map_err(NoResponse::other)?;
 
-        // The peer may have closed a kept connection, so a failure on it is not final.
+        // The peer may have closed a kept connection, so a call that fails there is tried again on
+        // a new connection.
         if let Some(kept) = self.take(url) {
             let exchanged = self.exchange_on(kept, url, call).await;
             if let Ok(response) = exchanged {

@@ -125,7 +125,8 @@ pub(crate) async fn run(core: Arc<PeerCore>, heartbeat_interval: Duration) {
         if !is_lost {
             tracing::info!(peer = %core.id, "the last leader is silent, but its machine answers");
         } else if contact.heard_at() == heard_at {
-            // The failed attempts count only because no data has arrived during them either.
+            // The connection attempts have failed, and no data has arrived from the peer in the
+            // meantime.
             tracing::warn!(peer = %core.id, "the last leader's machine does not answer");
             core.shared.api.exited(core.id);
         }

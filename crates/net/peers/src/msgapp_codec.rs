@@ -68,7 +68,7 @@ impl Encoder {
         );
 
         // The decoder can restore the other fields from its own position, if the message continues
-        // the last record in the same term and with the same claim.
+        // the last record in the same term and with the same history claim.
         let continues = message.index == self.position.index
             && message.log_term == self.position.term
             && message.log_term == message.term

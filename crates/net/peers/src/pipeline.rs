@@ -98,7 +98,7 @@ async fn work(core: Arc<PeerCore>, queue: Queue) {
     }
 }
 
-/// Counts a message that was not delivered, and tells the member.
+/// Counts a message that was not delivered, and tells the local member.
 fn report(core: &PeerCore, error: &PostError, is_append: bool) {
     if is_append {
         core.stats.follower.failed.add(1);

@@ -30,7 +30,7 @@ pub(crate) struct Rounds {
 #[derive(Clone, Copy)]
 struct NextRound {
     due: Instant,
-    /// Counts the rounds from 1, to choose those with probes.
+    /// Counts the rounds from 1, to choose the rounds that send probes.
     number: u64,
 }
 

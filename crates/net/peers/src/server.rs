@@ -133,7 +133,8 @@ pub(crate) async fn serve(
         };
         let Some((permit, socket)) = accepted else { continue };
 
-        // The handshake runs in the connection's task, so a slow one does not delay the listener.
+        // The handshake runs in the connection's task, so a slow handshake does not delay the
+        // listener.
         let serving = transport.clone();
         let handshake = handshake.clone();
         let task = transport.shared().executor.spawn(Priority::Normal, async move {
@@ -181,7 +182,8 @@ async fn serve_connection(transport: Transport, io: BoxedIo) {
     let mut draining = transport.draining();
 
     // A stream is written directly to the socket, without hyper. So when a stream is granted, the
-    // service passes it to the loop below and never responds. That loop takes the socket back.
+    // service passes the stream to the loop below and never responds. That loop takes the socket
+    // back.
     let (grant, mut granted) = mpsc::channel(1);
     let service = service_fn(move |request: Request<Incoming>| {
         let transport = transport.clone();
@@ -217,8 +219,8 @@ async fn serve_connection(transport: Transport, io: BoxedIo) {
             Some(granted) = granted.recv() => break granted,
         }
 
-        // Only the first branch gets here: the transport is stopping. The connection is still
-        // polled, so that it can finish its current response.
+        // Only the first branch of `select!` gets here: the transport is stopping. The connection
+        // is still polled, so that it can finish its current response.
         is_draining = true;
         Pin::new(&mut connection).graceful_shutdown();
     };

@@ -12,8 +12,8 @@ pub(crate) struct SharedTimer(Mutex<State>);
 struct State {
     timer: Timer,
     waiting: Waker,
-    /// Whether `set` found the timer already due. That poll has disarmed the timer, so the waiting
-    /// task must learn of it here.
+    /// Whether `set` found the timer already due. The poll in `set` has then disarmed the timer, so
+    /// only this flag tells the waiting task that the timer has fired.
     has_fired: bool,
 }
 

@@ -218,7 +218,7 @@ struct Source {
 }
 
 impl Source {
-    /// Returns the next chunk. It may wait for the disk.
+    /// Returns the next chunk. The call may wait for the disk.
     fn read(&mut self) -> Chunk {
         // Drop the parts of the message that are used up.
         while self.head.pop_front_if(|part| part.is_empty()).is_some() {}
@@ -273,8 +273,8 @@ impl Body for ChunksBody {
                 None
             }
             Some(Chunk::Failed(error)) => Some(Err(error)),
-            // The reader was dropped before the end. A clean end would make the peer take a part of
-            // the database for all of it.
+            // `feed` was dropped before the last chunk. After a clean end of the body, the peer
+            // would mistake a partial database for a complete one.
             None => Some(Err(io::ErrorKind::UnexpectedEof.into())),
         })
     }

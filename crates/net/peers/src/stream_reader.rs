@@ -85,7 +85,7 @@ pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
         };
 
         // If a connection is refused soon after a stream has ended, the peer's process has most
-        // likely exited. If it was the leader, raft need not wait for the election timeout.
+        // likely exited. If that peer was the leader, raft need not wait for the election timeout.
         if ended.is_disconnect() {
             disconnected_at = Some(Instant::now());
         } else if ended.is_refusal() {
@@ -101,7 +101,8 @@ pub(crate) async fn run(core: Arc<PeerCore>, kind: StreamKind) {
             interval = limits::REDIAL_INTERVAL_REMOVED;
         }
 
-        // A clean end is not logged, but it begins a new outage, whose first reason is logged.
+        // The clean end of a stream is not logged. Forget the last logged error, so that the next
+        // error is logged even if it is the same.
         if matches!(ended, ReadError::Closed) {
             logged = None;
         } else {
@@ -142,7 +143,7 @@ fn log_down(core: &PeerCore, kind: StreamKind, down: Down, logged: &mut Option<D
     if down.is_expected {
         tracing::debug!(%peer, stream, reason, "stream is down");
     } else {
-        // A suppressed warning does not count as logged, so a later attempt logs it.
+        // A suppressed warning does not count as logged, so a later attempt logs the warning.
         let should_warn = core.shared.warnings.admit(format!("{peer} {stream}: {reason}"));
         if !should_warn {
             return;

@@ -119,7 +119,8 @@ pub(crate) struct Granted {
 pub(crate) async fn run(granted: Granted, headers: http::HeaderMap, io: BoxedIo) {
     let Granted { core, kind, version, accepts_read_index } = granted;
 
-    // The connection was taken from hyper before it responded, so the head is written here too.
+    // The connection was taken from hyper before hyper responded, so the stream must write the
+    // response head itself.
     let (framing, start) = match version {
         Version::HTTP_10 => (Framing::Plain, "HTTP/1.0 200 OK\r\n"),
         _ => (Framing::Chunked, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n"),
@@ -162,7 +163,8 @@ impl Stream {
                 }
             }
             Progress::Blocked { has_moved } => {
-                // A slow peer keeps its stream: the timeout starts again whenever it takes data.
+                // A slow peer keeps its stream: the timeout starts again whenever the peer accepts
+                // data.
                 if has_moved || !self.is_stalled {
                     self.stall.set(Instant::now() + self.core.shared.options.network.write_timeout);
                     self.is_stalled = true;

@@ -409,7 +409,7 @@ impl Transport {
         self.0.stopped.send_replace(true);
         drop(tokio::time::timeout(STOP_TIMEOUT, self.0.stopped.closed()).await);
 
-        // A stream is a response that never finishes by itself. Removing its peer ends it.
+        // A stream is a response that never finishes by itself. Removing the peer ends the stream.
         self.0.draining.send_replace(true);
         self.remove_all();
         drop(tokio::time::timeout(STOP_TIMEOUT, self.0.draining.closed()).await);
@@ -444,7 +444,8 @@ impl Transport {
             peer.keep_open(round);
         }
 
-        // Without peers, rounds would wake this member for nothing. `add_peer` starts them again.
+        // Without peers, the rounds of link heartbeats and probes would wake this member for
+        // nothing. `add_peer` starts the rounds again.
         if peers.members.is_empty() {
             self.0.rounds.stop();
         }

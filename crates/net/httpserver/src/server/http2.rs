@@ -59,7 +59,7 @@ const SEND_BUFFER_BYTES: usize = 128 << 10;
 type Handshake<S> = h2::server::Handshake<TurnSocket<Socket<S>>, Bytes>;
 type Open<S> = h2::server::Connection<TurnSocket<Socket<S>>, Bytes>;
 
-/// An HTTP/2 connection with its calls. Each poll is one turn.
+/// An HTTP/2 connection with its calls. One poll of the connection is called a turn.
 struct Connection<S, F, C> {
     state: State<S>,
     /// A second handle to `h2`'s socket, used to flush it.
@@ -234,8 +234,9 @@ where
             Poll::Ready(())
         });
 
-        // tokio's budget for a task is meant for one call, but this task runs many. They cannot
-        // starve other tasks, because `FuturesUnordered` yields after it has polled each of them.
+        // tokio's budget for a task is meant for one call, but this task runs many. The calls
+        // cannot starve other tasks, because `FuturesUnordered` yields after it has polled each of
+        // them.
         let _ = pin!(tokio::task::unconstrained(all)).poll(context);
     }
 }
@@ -271,7 +272,7 @@ where
             executor::poll_sockets_soon();
         }
 
-        // `TurnSocket` ignores the flushes of `h2`. This one sends all responses of the turn.
+        // `TurnSocket` ignores the flushes of `h2`. This flush sends all responses of the turn.
         match Pin::new(&mut self.socket).poll_flush(context) {
             Poll::Ready(Err(error)) if served.is_pending() => {
                 tracing::debug!(%error, "client connection ended");

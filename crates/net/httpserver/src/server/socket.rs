@@ -33,7 +33,7 @@ pub use self::probe::{ClientProbe, Duplex, Upgrade};
 const AHEAD_MAX_BYTES: usize = 16 * 1024;
 
 /// A handle to a socket that hyper or `h2` shares with the server's own code. Nobody ever waits for
-/// the lock, because all of them run in the same task.
+/// the lock, because all handles are used in the same task.
 pub(crate) struct Socket<S> {
     inner: Arc<Mutex<SocketState<S>>>,
 }
@@ -106,7 +106,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         let mut written = 0;
         for slice in slices {
             // Returning `Pending` or an error would hide the bytes that were already taken. So
-            // after the first slice, take only those that cannot block or fail.
+            // after the first slice, take only slices that cannot block or fail.
             if written > 0 && !socket.output.can_hold(slice) {
                 break;
             }
@@ -155,7 +155,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketState<S> {
         context: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        // `h2` has no limit for pings. To make it close the connection, report the end of the
+        // `h2` has no limit for pings. To make `h2` close the connection, report the end of the
         // stream.
         if let Some(pings) = &self.pings
             && pings.are_too_many()
@@ -169,7 +169,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketState<S> {
 
         let before = buf.filled().len();
         if let Err(error) = ready!(self.input.poll_read(&mut self.stream, context, buf)) {
-            // The system reports a lost machine with the same kind, but with an error number.
+            // The operating system also reports `TimedOut` when the client's machine is
+            // unreachable, but that error has an error number.
             if error.kind() == io::ErrorKind::TimedOut && error.raw_os_error().is_none() {
                 Disconnect::RequestTimeout.log(self.remote);
             }

@@ -171,8 +171,9 @@ fn grant(transport: &Transport, request: &Request<Incoming>) -> Result<Reply, Bo
         return refuse(StatusCode::NOT_FOUND, "invalid from");
     };
 
-    // A member stops when it hears of its removal. So the sender is not told of a removal if its
-    // history differs from this member's history, because that removal does not concern it.
+    // A member stops when it hears of its removal. If the sender's history contradicts this
+    // member's history, a removal recorded here does not apply to the sender, so the sender is not
+    // told.
     let claim = headers::text(request.headers(), &headers::ETCH_HISTORY).parse().unwrap_or(0);
     if shared.api.is_removed(from) && !shared.api.claim(from).contradicts(Claim::decode(claim)) {
         return refuse(StatusCode::GONE, "removed member");

@@ -99,7 +99,7 @@ impl Reader {
                 return Poll::Ready(ReadError::Silent(limit));
             }
 
-            // The timer has fired early, because not every arrival of data moves it.
+            // The timer has fired early, because not every arrival of data resets the timer.
             self.silence.set(self.heard_at + limit);
         }
         Poll::Pending
@@ -122,7 +122,8 @@ impl Reader {
             inbound::from_stream(&*core.shared.api, &core.stats, message);
         }
 
-        // The bytes of an incomplete message are carried over, because it may be an append.
+        // The bytes of an incomplete message are carried over, because that message may be an
+        // append.
         core.shared.appends_in.note(appends, self.append_bytes);
         if appends > 0 || self.decoder.is_empty() {
             self.append_bytes = 0;

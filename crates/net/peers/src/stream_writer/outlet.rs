@@ -122,7 +122,8 @@ impl Outlet {
             return;
         }
 
-        // A stream with large batches keeps its memory, which it would only allocate again.
+        // A stream with recent large batches would soon allocate the memory again, so only a quiet
+        // stream frees memory.
         if !self.was_busy {
             self.writer.shrink();
             self.queue.messages.shrink_to(QUEUE_KEPT_MAX);
@@ -196,7 +197,8 @@ impl Outlet {
 
     /// Writes the buffer on the sender's thread, and leaves any remainder to the task.
     fn write_now(&mut self) {
-        // The sender never waits. If the socket is full, the task polls it again with a real waker.
+        // The sender never waits. If the socket is full, the task polls the socket again with a
+        // real waker.
         let write = self.writer.poll_write(&mut Context::from_waker(Waker::noop()));
         self.state = match write {
             Poll::Ready(Ok(())) if self.queue.is_empty() => return,

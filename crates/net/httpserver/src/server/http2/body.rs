@@ -175,8 +175,8 @@ impl State {
         let data = if !self.first.is_empty() {
             std::mem::take(&mut self.first)
         } else if self.kept.is_empty() {
-            // `h2` remembers only one waker. It must be the call's, because the call takes frames
-            // out of `h2` even if the reader does not come back.
+            // `h2` remembers only one waker. That waker must be the call's, because the call takes
+            // frames out of `h2` even if the reader does not come back.
             let waker = self.call.as_ref().unwrap_or(context.waker());
             match stream.poll_data(&mut Context::from_waker(waker)) {
                 Poll::Ready(Some(Ok(data))) => data,

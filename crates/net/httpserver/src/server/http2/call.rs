@@ -173,8 +173,8 @@ async fn wait_for_capacity(
     .await
 }
 
-/// Like [`poll_cancelled`], once the headers are sent. Also resets the stream if its body asks for
-/// that.
+/// Like [`poll_cancelled`], once the headers are sent. Also resets the stream if the response body
+/// asks for that.
 fn poll_aborted(
     body: &mut impl ResponseBody,
     stream: &mut SendStream<Bytes>,

@@ -37,7 +37,7 @@ impl Growth {
         let wanted = u32::try_from(round_trip.as_micros() * BYTES_PER_MICROSECOND);
         let wanted = wanted.unwrap_or(u32::MAX).min(self.max_bytes).max(self.window_bytes);
 
-        // A client that has sent less than one window in total was never slowed down by it.
+        // A client that has sent less than one window in total was never slowed down by the window.
         if self.received_bytes < self.window_bytes as usize {
             return None;
         }

@@ -1,5 +1,5 @@
-//! Gives access to the socket of an HTTP/1.1 connection past hyper: to notice a disconnect, to
-//! switch protocols, and to close the connection.
+//! Gives access to the socket of an HTTP/1.1 connection, bypassing hyper: to notice a disconnect,
+//! to switch protocols, and to close the connection.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
