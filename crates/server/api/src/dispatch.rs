@@ -91,7 +91,7 @@ impl Drop for PendingCall {
             return;
         };
 
-        // These two subjects are not part of the request.
+        // The local member and the calling user are not in the request, so they are added here.
         match method.subjects {
             [Subject::Local] => subjects.member = Some(call.handle().local()),
             [Subject::Caller] => {
@@ -242,8 +242,9 @@ impl PendingCall {
             Handler::Unary(handler) | Handler::Waiting(handler) => {
                 note_in_trail(method, &request);
 
-                // A large request holds its share of memory only while its bytes exist, so they are
-                // kept until the handler returns. `top` needs them for any request.
+                // A large request holds its share of memory only while its bytes exist, so the
+                // bytes are kept until the handler returns. While `top` runs, it needs the bytes of
+                // every request.
                 let is_large = request.len() > limits::REQUEST_SMALL_BYTES;
                 let kept = (is_large || call.api.load.is_on()).then(|| request.clone());
                 let mut response = handler(call, request).await;
@@ -274,8 +275,8 @@ impl PendingCall {
     }
 }
 
-/// Wraps the responses of a streaming handler, so that `top` counts them and the server can end
-/// them. `access` is what the client needs for as long as the stream is open.
+/// Wraps the responses of a streaming handler, so that `top` counts them and the server can end the
+/// stream. `access` is what the client needs for as long as the stream is open.
 fn stream_responses(
     call: &Call,
     method: &'static Method,

@@ -76,8 +76,8 @@ impl LargeResponse {
             }
         }
 
-        // This is not done in `chunk`, which the JSON gateway uses too, because the gateway
-        // allocates its chunks later.
+        // The memory is marked as allocated here and not in the method `chunk`. The JSON gateway
+        // calls that method too, but allocates its chunks later.
         if let Some(memory) = &self.memory {
             memory.allocated();
         }

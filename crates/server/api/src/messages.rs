@@ -298,7 +298,8 @@ impl Responses {
             self.close(Some(error));
         }
 
-        // A batch can hold only one memory reservation, so nothing is added after the first.
+        // A batch can hold only one memory reservation, so a batch that has one takes no more
+        // responses.
         let mut batch = Batch::default();
         while batch.framed_len() < BATCH_BYTES
             && batch.memory.is_none()

@@ -198,7 +198,8 @@ struct Verified {
 
 impl Verified {
     fn contains(&mut self, tag: &Tag) -> bool {
-        // Credentials that are still in use move to the younger generation, with their old time.
+        // Credentials that are still in use move to the younger generation of the cache. They keep
+        // the time of their verification.
         if let Some(verified_at) = self.older.remove(tag) {
             self.insert(*tag, verified_at);
         }

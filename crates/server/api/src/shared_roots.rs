@@ -102,8 +102,8 @@ pub(crate) async fn is_root_in_v2(call: &Call) -> bool {
     let Some(name) = call.checks.user().map(|user| &*user.name) else { return false };
     let Some(password) = call.handle().password(name) else { return false };
 
-    // The password in `--root-password-file` is the operator's. Without this, a stranger who has
-    // enabled v2 auth could block all snapshots.
+    // A stranger who has enabled v2 auth could otherwise block all snapshots. So `root` counts as
+    // v2's root too while it has the operator's password from `--root-password-file`.
     if name == auth::ROOT && call.api.root_from_file.matches(&password.hash) {
         return true;
     }

@@ -99,7 +99,7 @@ impl Subjects {
 
         for &subject in column {
             match subject {
-                // These are not in the request.
+                // These subjects are not in the request.
                 Subject::Cluster | Subject::Local | Subject::Caller => {}
                 Subject::KeyOrPrefix(tag) if number(tag + 1).is_some() => {
                     self.keys.push(prefix_range(string(tag)));

@@ -52,7 +52,8 @@ impl TokenIssuer {
                 Some(User { name: handle.token_user(secret)?, revision })
             }
             Self::Jwt(issuer) => {
-                // The cache only vouches for the signature. The rest is checked each time.
+                // The cache only vouches for the signature. The token's validity period and the
+                // user's password are checked each time.
                 let claims = issuer.current().claims(token)?;
                 if !claims.is_valid_at(now().as_secs())
                     || !issuer.has_current_password(handle, &claims)

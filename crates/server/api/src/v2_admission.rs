@@ -101,8 +101,8 @@ impl V2Admission {
             }
         }
 
-        // A v2 root has all rights anyway. Any other client may still be v3's root. If that check
-        // fails, a v2 user goes on with its v2 permissions.
+        // A v2 root has all rights anyway. Any other client may still be v3's root. If the check
+        // for v3's root fails, a v2 user goes on with its v2 permissions.
         let user = v2_users::identify(call).await?;
         let is_v2_root = user.as_ref().is_some_and(v2auth::User::is_root);
         if !is_v2_root && claims_root(call) {
@@ -138,8 +138,9 @@ async fn refuses_strangers(call: &Call) -> bool {
     guests_write_all || (!is_guest && guests_read_all)
 }
 
-/// Whether the client's credentials could be those of a v3 root. A password is not verified here.
-/// This spares v2's users the cost of a v3 check that must fail.
+/// Whether the client's credentials could be those of a v3 root, without verifying a password. The
+/// full v3 check is slow, and must fail for most v2 users. So the caller runs the full check only
+/// if this function returns true.
 fn claims_root(call: &Call) -> bool {
     match call.caller.name_and_password() {
         Some((name, _)) => call
@@ -172,8 +173,8 @@ pub(crate) async fn require_highest_root(call: &mut Call) -> Result<()> {
         return Ok(());
     }
 
-    // A first login at another member may have compared the passwords a moment ago. So catch up,
-    // and look again.
+    // A first login at another member may have just recorded that the user's v2 and v3 passwords
+    // are the same. So catch up, and look for that record again.
     let has_v3_user = call.checks.user().is_some();
     if has_v3_user && call.handle().linearize().await.is_ok() && is_root_in_v2(call).await {
         return Ok(());

@@ -102,14 +102,14 @@ pub(super) async fn contend(
     let won = wait(call, &contender, &queue).await;
     match &won {
         Ok(_) => waiting.disarm(),
-        // The client may be unable to log in again. If it does return, its old key must be gone by
-        // then, so the key is deleted before the client gets the error.
+        // The client may be unable to log in again, so its key is deleted. The delete comes before
+        // the error, so that a client that does return no longer finds its old key.
         Err(error) if error.is_logged_out() => {
             waiting.disarm();
             Box::pin(leave(call.handle().clone(), contender.delete())).await;
         }
-        // After `UNAVAILABLE` the client retries on another member. It keeps its position, and a
-        // late delete could remove a lock that it holds by then.
+        // After `UNAVAILABLE` the client retries on another member, so its key stays in the queue.
+        // A late delete could remove a lock that the client holds by then.
         Err(error) if error.code == GrpcCode::Unavailable => waiting.disarm(),
         Err(_) => {}
     }

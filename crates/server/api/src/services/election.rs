@@ -74,8 +74,8 @@ pub(crate) async fn observe(
     let first = first_of(&request.name);
     kv::prepare_read(&mut call, &first).await.map_err(without_code)?;
 
-    // The first step starts the watch. It runs before the call returns, so the client misses none
-    // of its own changes.
+    // The first step starts the watch. That step runs before the call returns, so the client misses
+    // none of its own changes.
     let mut observer = Observer { call, first, watch: None, events: VecDeque::new(), leader: None };
     let current = observer.step().await.map_err(without_code)?;
 

@@ -15,7 +15,8 @@ use crate::error::Result;
 use crate::reply;
 
 pub(crate) async fn range(call: &mut Call, request: pb::RangeRequest) -> Result<pb::RangeResponse> {
-    // The table lets `Range` through on a learner, but only serializable reads are served there.
+    // The method table lets `Range` through on a learner, but a learner serves only serializable
+    // reads.
     if !request.serializable && call.handle().is_restricted_learner() {
         return Err(EtcdError::NotSupportedForLearner.into());
     }
@@ -42,8 +43,8 @@ pub(super) async fn prepare_read(call: &mut Call, request: &pb::RangeRequest) ->
     Ok(call.authorize(|may| may.read(&request.key, &request.range_end)).await?)
 }
 
-/// Refuses an oversized write early. Proposing it would refuse it too, but by then
-/// `--compact-before-quota` may have compacted history to make room for it.
+/// Refuses an oversized write early. The proposal would be refused too, but by then
+/// `--compact-before-quota` may have compacted history to make room for the write.
 #[inline]
 fn check_size(call: &Call, request: &impl prost::Message) -> Result<()> {
     let options = call.handle().options();

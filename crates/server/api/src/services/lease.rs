@@ -22,8 +22,8 @@ pub(crate) async fn grant(
     }
     let _space = call.handle().check_space(apply::lease_cost()).await?;
 
-    // The ID 0 asks the server to choose one. That happens before the proposal, so that all members
-    // apply the same ID. The mask keeps it from being negative.
+    // The ID 0 asks the server to choose one. The ID is chosen before the proposal, so that all
+    // members apply the same ID. The mask keeps the ID from being negative.
     while request.id == 0 {
         request.id = call.handle().next_id().0.cast_signed() & i64::MAX;
     }

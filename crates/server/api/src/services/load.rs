@@ -55,7 +55,8 @@ pub struct Traffic<'a> {
 /// Counts traffic for the running `Top` calls.
 #[derive(Default)]
 pub struct Load {
-    /// Whether any tally is running. Requests read this, so that they need no lock otherwise.
+    /// Whether any tally is running. Each request reads this flag, and locks `tallies` only if the
+    /// flag is set.
     is_on: AtomicBool,
     tallies: Mutex<[Option<Tally>; TALLIES_MAX]>,
 }

@@ -96,8 +96,8 @@ async fn issue_simple(call: &mut Call, name: &str) -> Result<String> {
         return Err(reply::mismatch(&done.response));
     };
 
-    // The client may present the token to any member. etch ignores the index in it, so the index
-    // follows the members that run Go's etcd.
+    // The client may present the token to any member. etch ignores the index in a token, so the
+    // token gets the index that the members running Go's etcd expect.
     let peers = call.handle().peer_releases();
     let expects_previous = peers
         .iter()

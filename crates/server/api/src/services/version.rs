@@ -144,8 +144,8 @@ pub(crate) async fn raise(
         return Err(refusal(target, "a downgrade is in progress; run `etcdctl downgrade cancel`"));
     }
 
-    // The first check finds v2 data that has raced with an earlier raise, and the second check data
-    // that has raced with this one.
+    // A v2 write can race with a raise, which leaves its data stranded. The first check finds such
+    // data from an earlier raise, and the second check finds such data from this raise.
     check_stranded_v2_data(call.handle()).await?;
     if previous < target {
         check_raise(call.handle(), target).await?;

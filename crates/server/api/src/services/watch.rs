@@ -85,7 +85,7 @@ struct Session {
     fragments: Fragments,
     encoder: Encoder,
     permissions: Permissions,
-    /// The connection whose share pays for both kinds of memory.
+    /// The connection whose share pays for the memory of the watchers and of the events.
     client: Client,
     watcher_memory: WatcherMemory,
     event_memory: EventMemory,
@@ -206,8 +206,8 @@ impl Session {
             progress_notify: request.progress_notify,
         };
 
-        // Both of these match requests with responses by their order, so they must also see a
-        // request that is about to be refused.
+        // `fragments` and `watcher_memory` match requests with responses by their order, so both
+        // must also see a request that is about to be refused.
         self.fragments.note_request(request.fragment);
         let range_bytes = request.key.len() + request.range_end.len();
         let reserved = self.watcher_memory.reserve(&self.client, range_bytes);
@@ -340,8 +340,8 @@ impl Session {
             }
             Delivery::Skip => Ok(None),
             Delivery::Revoke { id, revision, error } => {
-                // A client gives up a cancelled watcher. If it only has to log in again, the stream
-                // ends instead, so that the client reopens its watchers.
+                // A client gives up a cancelled watcher. So if the client only has to log in again,
+                // the whole stream ends instead, which makes the client reopen its watchers.
                 if let Some(logged_out) = Error::logged_out(error) {
                     return Err(logged_out);
                 }

@@ -63,8 +63,8 @@ impl Api {
         }
         let mut readers = vec![Reader::of_v3(&self.handle, readable?)];
 
-        // If v2 refuses the client, an empty result could be wrong. So it becomes an error, unless
-        // v2 is known to have no such keys.
+        // If v2 refuses the client, an empty result could be wrong. So an empty result becomes an
+        // error, unless v2 is known to have no keys in `span`.
         let mut v2_refusal = None;
         if layout.is_also_in_v2() && call.caller.v2 != V2Access::Off {
             match Rights::of(&mut call, true).await {

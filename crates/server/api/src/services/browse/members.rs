@@ -14,8 +14,8 @@ use super::{catch_up, number};
 use crate::call::Call;
 use crate::error::{Error, Result};
 
-/// Reports the state of all members, with findings. The survey is repeated until the examination
-/// has a final result.
+/// Reports the state of all members, with findings. The members are asked again until
+/// `Examination::assess` has a final result.
 pub(crate) async fn members(call: &mut Call, _: pb::MembersRequest) -> Result<pb::MembersResponse> {
     let mut examination = Examination::default();
     let began = Instant::now();
@@ -105,7 +105,8 @@ async fn observe(
         gap: if status.report.is_none() { gap.to_owned() } else { String::new() },
     };
 
-    // Another server may respond at the member's address. Its state is not the member's.
+    // Another server may respond at the member's address. That server's state must not be reported
+    // as the member's.
     let state = if handle.is_status_of(member, &status) {
         responding(status)
     } else {
@@ -130,8 +131,8 @@ pub(crate) async fn make_leader(
         return Err(Error::new(GrpcCode::FailedPrecondition, text));
     }
 
-    // The leader would take no writes while it waits for a member that is down, so the target is
-    // checked first.
+    // During a transfer to a member that is down, the leader would wait and take no writes. So the
+    // target is checked first.
     let error = match handle.status_of(&member).await {
         Ok(status) if handle.is_status_of(&member, &status) => None,
         Ok(_) => Some("another server responds at its address".to_owned()),

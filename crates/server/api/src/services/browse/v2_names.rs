@@ -40,7 +40,7 @@ pub(super) async fn check_hidden(call: &mut Call, folder: &[u8]) -> Result<pb::S
     let span = Span::below(folder);
     let source = Locked { handle: call.handle().clone(), is_v2: true, shows_hidden: true };
 
-    // Only the names under `folder` count, not those in `folder` itself.
+    // Only the names under `folder` count, not the names in the path of `folder` itself.
     let read = move || {
         let mut has_hidden = false;
         for mut rest in readable.iter().filter_map(|readable| readable.overlap(&span)) {

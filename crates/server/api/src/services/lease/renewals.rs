@@ -65,7 +65,8 @@ impl Renewals {
                 return Ok(Some(LeaseKeepAliveResponse { header, id, ttl }));
             }
 
-            // Without a backoff, no renewal waits for a result, so the stream may end.
+            // The queue has a backoff only while a renewal waits for its result. If none waits, the
+            // stream may end.
             let backoff = self.queue.backoff_ms(now_ms).map(Duration::from_millis);
             if backoff.is_none()
                 && let Some(end) = self.end.take()

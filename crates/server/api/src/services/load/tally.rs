@@ -77,7 +77,7 @@ impl Table {
     }
 
     /// Empties the table and returns its busiest rows, leaving room for the "others" row. The
-    /// remaining rows are added to that row.
+    /// remaining rows are added to the "others" row.
     fn take_busiest(&mut self) -> Vec<(Vec<u8>, Sums)> {
         let mut rows = Vec::from_iter(std::mem::take(&mut self.rows));
         rows.sort_by_key(|(_, [requests, received, sent])| {

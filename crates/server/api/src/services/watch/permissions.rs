@@ -55,8 +55,9 @@ impl Permissions {
     }
 }
 
-/// Pauses the stream while its credentials are invalid, and fails if they stay so. By then, a user
-/// who was deleted and added again has its roles back, and the client's new login succeeds.
+/// Pauses the stream while its credentials are invalid, and fails if they stay invalid for the
+/// grace period. After that period, a user who was deleted and added again has its roles back, so
+/// the client's new login succeeds.
 pub(super) async fn wait_for_login(call: &Call) -> Result<()> {
     let verdict = wait_for_access(call.handle(), || call.still_may(|may| may.login())).await;
     verdict.map_err(|error| Error::logged_out(error).unwrap_or_else(|| error.into()))

@@ -54,8 +54,9 @@ pub(super) fn translate(
             compact_revision: compact_revision.0,
             ..plain(Revision::ZERO, id)
         },
-        // This is reported as a compaction, after which every client knows that it must list again.
-        // A client that resumes at `compact_revision` instead skips the revision that cannot be sent.
+        // Events that are too large are reported as a compaction, after which every client knows
+        // that it must list again. A client that resumes at `compact_revision` instead skips the
+        // revision that cannot be sent.
         WatchItem::TooLarge { id, revision, bytes } => WatchResponse {
             canceled: true,
             compact_revision: revision.0 + 1,
