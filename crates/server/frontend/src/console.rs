@@ -104,8 +104,8 @@ pub(crate) fn route(options: &ConsoleOptions, visitor: &Visitor, parts: &mut Par
         return refuse("etch: the console is read-only here; see --console-write");
     }
 
-    // Strip the prefix, but keep the host. In HTTP/2 only the URI has it, and without it the page
-    // would count as another site's.
+    // Strip the prefix, but keep the host. In HTTP/2 only the URI has the host, and without the
+    // host the request would seem to come from another site's page.
     let target = parts.uri.path_and_query().map_or("", |target| &target.as_str()[API.len()..]);
     let mut uri = parts.uri.clone().into_parts();
     uri.path_and_query = target.parse().ok();

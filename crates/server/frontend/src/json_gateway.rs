@@ -105,8 +105,9 @@ async fn post(
 ) -> Response<ReplyBody> {
     let method = &METHODS[exchange.index];
 
-    // hyper notices a disconnect only while it reads the body. After that, a call that may wait for
-    // ever must watch the client itself. Dropping `reading` signals that the body has been read.
+    // hyper notices a disconnect only while it reads the body. Once the body has been read, a call
+    // that may wait for ever must look for a disconnect itself. Dropping `reading` signals that the
+    // body has been read.
     let (reading, read) = oneshot::channel::<()>();
     let length = http_body::Body::size_hint(&body).upper();
     let chunks = body.into_data_stream().map(move |chunk| {

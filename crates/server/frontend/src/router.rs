@@ -164,8 +164,8 @@ impl Handler for Router {
     }
 
     fn call(&self, request: Request<RequestBody>, pending: PendingRequest) -> Routed {
-        // An early gRPC call goes through `respond` too, which waits for the member and then brings
-        // the call back here.
+        // A gRPC call on a connection that was accepted before the member was ready also goes
+        // through `respond`, which waits for the member and then brings the call back here.
         let is_grpc_call = is_grpc(request.headers()) && self.scope.has_grpc();
         if !is_grpc_call || self.startup.is_some() {
             return Routed::Other(self.respond(request, pending));

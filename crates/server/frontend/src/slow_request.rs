@@ -11,7 +11,7 @@ use bytes::Bytes;
 use runtime::{Stages, Trail};
 use tonic::Code;
 
-/// What the warning reports. It names keys, but never their values.
+/// The details that are logged about a slow request. They include keys, but never their values.
 pub(crate) struct SlowRequest {
     pub(crate) name: String,
     /// The client's address, or `None` for a client on a Unix socket.
@@ -24,7 +24,7 @@ pub(crate) struct SlowRequest {
     pub(crate) call: Option<V3Call>,
 }
 
-/// What the warning reports only for a v3 call.
+/// The additional details that are logged if the slow request is a v3 call.
 #[derive(Clone, Copy)]
 pub(crate) struct V3Call {
     pub(crate) received_bytes: u64,

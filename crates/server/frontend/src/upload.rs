@@ -44,7 +44,7 @@ impl Upload {
             && bytes > limits::REQUEST_SMALL_BYTES
             && let Some(client) = self.client.clone().or_else(Client::current)
         {
-            // While the request waits, its client can send at most one flow-control window of it.
+            // While the request waits, its client can send at most one flow-control window of data.
             let waiting_bytes = bytes.min(client.window_bytes());
             let demand = Demand { waiting_bytes, ..bytes.saturating_mul(COPIES).into() };
             let wait = async move { client.acquire(Resource::RequestMemory, demand).await };

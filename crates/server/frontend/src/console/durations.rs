@@ -60,8 +60,9 @@ impl Durations {
 
     /// Assumes that the durations of a bucket are spread evenly over it.
     fn interpolate_ms(&self, share: f32) -> f32 {
-        // The count and the buckets are not read atomically, so a surplus in the count need not be
-        // a duration beyond the last bound. It can be one only if the sum exceeds that bound.
+        // The count and the buckets are not read atomically. So a count above the buckets' total
+        // need not mean a duration beyond the last bound. Such a duration can exist only if the sum
+        // exceeds that bound.
         let last_bound = DiskBounds::FIRST * (1 << (DiskBounds::COUNT - 1));
         let in_buckets = self.cumulative[DiskBounds::COUNT - 1];
         let count = if self.sum > last_bound { self.count } else { in_buckets };
@@ -80,7 +81,7 @@ impl Durations {
             below = up_to;
         }
 
-        // The duration is beyond the last bound, which is all that is known about it.
+        // The duration is beyond the last bound, so that bound is the best estimate.
         from_ms
     }
 }

@@ -70,7 +70,7 @@ impl Account {
         self.observers.stats.sent(self.method, messages as u64, bytes as u64);
     }
 
-    /// Sets the status with which the call is counted when this is dropped.
+    /// Sets the status with which the call is counted when the account is dropped.
     pub(crate) fn end_with(&mut self, code: Code) {
         self.code = code;
     }

@@ -36,7 +36,7 @@ pub(crate) struct Frames<B> {
     checked: Bytes,
     /// The beginning of a message that spans several chunks.
     partial: BytesMut,
-    /// The number of bytes of that message that are still to come.
+    /// The number of bytes of the message in `partial` that are still to come.
     missing: usize,
     upload: Upload,
 }
@@ -56,8 +56,8 @@ pub(crate) struct Check {
     /// An error found in the received data. The error is returned after the messages before it have
     /// been passed on.
     refusal: Option<Error>,
-    /// The rest of a chunk in which a compressed message has begun or ended. It comes before the
-    /// next chunk.
+    /// The rest of a chunk in which a compressed message has begun or ended. These bytes are
+    /// checked before the next chunk is read.
     unread: Bytes,
 }
 
@@ -131,8 +131,9 @@ impl Check {
                 }
             }
 
-            // A small chunk can expand to many large messages. So the caller reserves memory before
-            // each compressed message, and passes it on before the next one is decompressed.
+            // A small chunk can expand to many large messages. So stop where a compressed message
+            // begins or ends. The caller can then reserve memory for the message, and pass the
+            // message on before the next one is decompressed.
             if was_compressed != self.is_in_compressed_message() {
                 self.unread = data.slice_ref(rest);
                 break;
@@ -254,7 +255,8 @@ impl Check {
         Ok(())
     }
 
-    /// Handles the end of a message. `uncounted_bytes` is 0 if `begin` has counted its length.
+    /// Handles the end of a message. `uncounted_bytes` is the message's length, or 0 if the metrics
+    /// already include that length.
     fn ended(&mut self, uncounted_bytes: usize) {
         self.messages += 1;
         self.stats.received_bytes(uncounted_bytes);
@@ -298,7 +300,7 @@ impl<B> Frames<B> {
     /// Takes the next message out of the checked bytes, if it is complete. A message that has
     /// arrived in one chunk is not copied.
     fn next_message(&mut self) -> Option<Bytes> {
-        // Between messages, a prefix comes next. `checked` has either all of it or nothing.
+        // Between messages, a prefix comes next. `checked` never holds only part of a prefix.
         if self.missing == 0 {
             let &[_, length @ ..] = self.checked.first_chunk::<PREFIX_BYTES>()?;
             self.checked.advance(PREFIX_BYTES);
@@ -311,8 +313,8 @@ impl<B> Frames<B> {
             return Some(part);
         }
 
-        // An announced length alone must not cost memory. So the buffer for the whole message is
-        // allocated only once that memory has been granted.
+        // A client could announce a large message and never send it. So the buffer for the whole
+        // message is allocated only once memory has been reserved for the message.
         if self.upload.is_reserved() {
             self.partial.reserve(part.len() + self.missing);
         }

@@ -108,7 +108,7 @@ impl Grpc {
         };
         let method = &METHODS[index];
 
-        // The metrics are kept per method, so only from here on does a refused call count.
+        // The metrics are kept per method, so they omit the calls that were refused above.
         let version = metadata::read_all(&mut caller, headers);
         let observers = Arc::clone(&self.observers);
         let trace = self.observers.sample(headers);

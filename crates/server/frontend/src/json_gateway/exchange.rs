@@ -81,7 +81,8 @@ impl Exchange {
                 }
             };
 
-            // The gateway reads no `client-api-version`, and a client without one gets the old codes.
+            // The gateway ignores `client-api-version`, so its clients get the error codes from
+            // before etcd 3.6.
             let rest = Some(response.map_err(status::before_3_6));
             let sending = Sending {
                 index,

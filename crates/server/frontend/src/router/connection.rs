@@ -34,14 +34,15 @@ pub async fn serve_connection(
     client.serve(pin!(httpserver::serve_connection(stream, router, limits, slot, stop))).await;
 }
 
-/// Go's etcd limits and sends pings only where grpc-go serves the connection itself. Over TLS, that
-/// is only on a port without the HTTP APIs. Elsewhere, TCP's keepalive finds a lost client.
+/// Whether to send pings and to limit the client's pings. Go's etcd does both only where grpc-go
+/// serves the connection itself: on a gRPC-only port, or without TLS on a port with all APIs.
+/// Elsewhere, TCP's keepalive finds a lost client.
 fn uses_pings(router: &Router) -> bool {
     router.scope == Scope::Grpc || (router.scope == Scope::All && router.security.is_plain())
 }
 
 /// Sizes the HTTP/2 flow-control windows. While a request waits for memory, its client can send up
-/// to one stream window of it. All waiting requests together may buffer `queue_bytes`.
+/// to one stream window of the body. All waiting requests together may buffer `queue_bytes`.
 fn set_windows(limits: &mut Limits, client: &Client, queue_bytes: usize) {
     let window = |bytes| u32::try_from(bytes).expect("the queue has less than 1 GiB");
 
@@ -50,7 +51,8 @@ fn set_windows(limits: &mut Limits, client: &Client, queue_bytes: usize) {
     client.try_set_window(initial_bytes);
     limits.stream_window_bytes = window(initial_bytes);
 
-    // The window of a distant client grows, until only about 128 of its requests fit.
+    // A distant client needs a larger window for its throughput. The window may grow until only
+    // about 128 requests with that window fit into the queue.
     limits.stream_window_max_bytes = window((queue_bytes >> 7).clamp(256 << 10, 2 << 20));
     limits.may_grow_window =
         |bytes| Client::current().is_some_and(|client| client.try_set_window(bytes as usize));

@@ -12,14 +12,16 @@ use super::{ReplyBody, Router, Scope};
 use crate::waiting::Startup;
 
 impl Router {
-    /// Returns this router for a listener that is opened before the member is ready. Until then it
-    /// says what the member waits for, and all other requests wait.
+    /// Returns an early router: a copy for a listener that is opened before the member is ready.
+    /// Until the member is ready, the copy serves only the console and the report of what the
+    /// member waits for. All other requests wait.
     #[must_use]
     pub fn for_early_listener(&self, scope: Scope, startup: Startup) -> Self {
         Self { scope, startup: Some(Arc::new(startup)), ..self.clone() }
     }
 
-    /// Turns an early router into an ordinary one if the member is ready, and returns whether it is.
+    /// Turns an early router into an ordinary one if the member is ready. Returns whether the
+    /// member is ready.
     pub fn try_open(&mut self) -> bool {
         let Some(startup) = &self.startup else { return true };
         let Some(v2_enabled) = *startup.opened.borrow() else { return false };
@@ -28,7 +30,7 @@ impl Router {
         true
     }
 
-    /// Like [`Self::try_open`], but waits for the member. Returns false if it stops instead.
+    /// Like [`Self::try_open`], but waits for the member. Returns false if the member stops first.
     pub async fn open(&mut self) -> bool {
         if let Some(startup) = &self.startup {
             let mut opened = startup.opened.clone();
@@ -70,7 +72,8 @@ impl Router {
     fn early_reply(&self, parts: &Parts) -> Option<Reply> {
         let reply = self.startup.as_ref()?.reply(&self.context, self.scope, parts)?;
 
-        // The reply describes the cluster, so it is guarded like those of a running member.
+        // The reply describes the cluster, so the request must pass the same host and origin checks
+        // as on a running member.
         let refusal = self.unknown_host_refusal(parts).or_else(|| self.foreign_page_refusal(parts));
         Some(refusal.unwrap_or(reply))
     }

@@ -78,7 +78,8 @@ impl Router {
         let text =
             self.context.access.pages.refusal(parts, self.remote, self.security.is_plain())?;
 
-        // `reply::finish` would also drop the body, but would add the CORS headers.
+        // A reply to HEAD has no body. `reply::finish` would drop the body too, but would add CORS
+        // headers that let the other site's page read the reply.
         let mut refusal = reply::error(StatusCode::FORBIDDEN, text);
         if parts.method == Method::HEAD {
             refusal.body_mut().clear();
@@ -95,7 +96,8 @@ impl Router {
             // The console has stricter rules of its own, but other sites may link to it.
             has_v3_auth || console::has_path(path)
         } else if self.handle.is_v2_auth_on() {
-            // Without credentials the page would be a guest. A preflight never has any.
+            // Without credentials the page would be a guest. A CORS preflight never has
+            // credentials, so it must pass without them.
             parts.method == Method::OPTIONS || http::has_credentials(parts)
         } else {
             has_v3_auth && self.context.v2_needs_v3_root
@@ -139,8 +141,8 @@ impl Router {
         reply
     }
 
-    /// Adds a request that the console has refused to the audit log. It reaches no API that would
-    /// record it.
+    /// Adds a request that the console has refused to the audit log. Such a request never reaches
+    /// the APIs, which record all other requests.
     fn audit_refusal(&self, parts: &Parts, status: StatusCode) {
         let Some(audit) = self.grpc.api.audit() else { return };
         audit.record(&Audited {
@@ -170,7 +172,8 @@ impl Router {
             .await;
         }
 
-        // The tests of credentials rely on `ROUTES`, so a path that is missing there is not served.
+        // The tests that look for endpoints without a check of credentials rely on `ROUTES`. So a
+        // path that is missing from `ROUTES` is not served.
         if let Preflight::Route(path) = http::preflight(&parts)
             && !ROUTES.iter().any(|route| path.starts_with(route))
         {
@@ -184,7 +187,7 @@ impl Router {
             return Box::pin(reply).await;
         }
 
-        // The remaining endpoints read no body. Dropping it starts to drain it.
+        // The remaining endpoints read no body. Dropping the body starts to drain its unread bytes.
         drop(body);
 
         if path == TARGETS_PATH {

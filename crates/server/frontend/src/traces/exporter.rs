@@ -172,7 +172,8 @@ impl Collector {
     }
 
     async fn send(&mut self, request: ExportRequest) -> Result<(), Status> {
-        // The client is put back only after a success, so an error or a timeout drops it.
+        // The gRPC client is put back only after a success, so the export after an error or a
+        // timeout uses a new connection.
         let mut client =
             self.client.take().unwrap_or_else(|| Grpc::new(self.endpoint.connect_lazy()));
         client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;

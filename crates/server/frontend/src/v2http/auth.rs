@@ -116,7 +116,8 @@ where
         return refusal;
     }
 
-    // A change that needs no body still waits for it, so that an aborted request changes nothing.
+    // Wait for the end of the body even if the change does not use the body, so that an aborted
+    // request changes nothing.
     let is_body_used =
         *method == Method::PUT && matches!(target, AuthPath::User(_) | AuthPath::Role(_));
     if *method != Method::GET && !is_body_used {
@@ -131,7 +132,7 @@ where
         }
     }
 
-    // After the check of the method, only `/enable` reaches the other arms of PUT and DELETE.
+    // The HTTP method was checked above, so `_` with PUT or DELETE can only be `/enable`.
     let outcome = match (method, target) {
         (&Method::PUT, AuthPath::User(name)) => users::put(member, auth, parts, name, body).await,
         (&Method::PUT, AuthPath::Role(name)) => roles::put(member, auth, parts, name, body).await,

@@ -54,7 +54,7 @@ impl<'a> Counted<'a> {
         }))
     }
 
-    /// Records the response. A request that is dropped before this call counts as having none.
+    /// Records the response. A request that is dropped before this call counts as unanswered.
     pub(crate) fn responded(&mut self, reply: &Response<impl Body>) {
         self.subjects = reply.extensions().get().cloned().unwrap_or_default();
 
@@ -74,8 +74,8 @@ impl<'a> Counted<'a> {
         let is_refused =
             self.status() == Some(StatusCode::UNAUTHORIZED) && !self.author.is_certificate;
 
-        // The readers of these counts are authorized by v3 alone, so they must not see the keys
-        // that v2 auth protects.
+        // Only v3 auth decides who may read the load statistics. So the statistics must not show
+        // keys that v2 auth protects.
         let key = match self.uri.path().strip_prefix("/v2/keys") {
             Some(key) if !self.api.handle().is_v2_auth_on() => key,
             _ => "",

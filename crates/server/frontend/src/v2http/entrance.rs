@@ -42,15 +42,15 @@ pub(crate) async fn respond(
     let is_checked = admission.applies() && parts.method != Method::OPTIONS;
     let verdict = if is_checked { Box::pin(admission.check()).await } else { Ok(false) };
 
-    // A client can claim any name. So the name is recorded only where a wrong password fails the
-    // request.
+    // A client can claim any user name. So the name is recorded as the request's author only if a
+    // wrong password would fail the request.
     let needs_password = verdict != Ok(false) || (handle.is_v2_auth_on() && checks_v2_user(&parts));
     let user = if needs_password { claimed_user(&caller, &admission) } else { None };
     let author = caller.author(user.as_deref());
     let mut counted = Counted::begin(&grpc.api, author, &parts);
 
-    // The handlers need the admission for their own checks. Even if auth is off now, it may be
-    // enabled while a body arrives, or while a watch waits.
+    // The handlers repeat the check of v3 auth with `admission`. Even if auth is off now, auth may
+    // be enabled while a body arrives, or while a watch waits.
     let may_wait = !http_body::Body::is_end_stream(&body) || parts.uri.query().is_some();
     if is_checked || may_wait || handle.is_v2_auth_on() {
         attach(&mut parts, admission);

@@ -135,7 +135,7 @@ impl BodyError {
     }
 }
 
-/// The error of a request for keys.
+/// Converts a failure to read the body to the error format of `/v2/keys`.
 impl From<BodyError> for V2Error {
     fn from(error: BodyError) -> Self {
         let code = match error {

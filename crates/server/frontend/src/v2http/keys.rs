@@ -81,7 +81,8 @@ where
     };
     let began = Instant::now();
 
-    // A large body holds the memory that is reserved for the request, so keep it until the end.
+    // Dropping a large body releases the memory that is reserved for the request. So keep the body
+    // until the request ends.
     let form = Form::read(parts, body).await;
     let _memory = match &form {
         Ok((_, body)) if body.len() > limits::REQUEST_SMALL_BYTES => Some(body.clone()),
@@ -193,7 +194,7 @@ impl Operation {
     }
 }
 
-/// Executes a request. It may take the contents out of `request`, to avoid copying them.
+/// Executes a request. May move the contents out of `request`, to avoid copying them.
 async fn execute(
     member: &impl Member,
     operation: Operation,

@@ -70,7 +70,7 @@ fn url_strings(value: Value) -> Result<Vec<String>, String> {
         }
     };
 
-    // An earlier occurrence is overwritten, but a wrong type in it is still an error.
+    // If `peerURLs` occurs twice, the last value counts, but a wrong type in the first is an error.
     let mut urls = Vec::new();
     for (_, value) in fields.into_iter().filter(|(name, _)| name.eq_ignore_ascii_case(NAME)) {
         urls = match value {

@@ -65,8 +65,8 @@ impl Source {
 
         let mut next = std::pin::pin!(self.events.next());
         loop {
-            // If an event and a change of auth are both ready, either branch may win. So the branch
-            // of the event looks for a change too.
+            // If an event and a change of auth are both ready, either branch may win. So the
+            // event's branch also checks whether auth has changed.
             let (next, has_changed) = tokio::select! {
                 next = &mut next => (Some(next), guard.changes.borrow_and_update().has_changed()),
                 Ok(()) = guard.changes.changed() => (None, true),

@@ -149,7 +149,7 @@ fn observed(times: &Times) -> Observed {
         buckets.push((as_f64(bound) / 1e3, cumulative));
     }
 
-    // The last bucket has no bound. It appears only in the count.
+    // The last bucket has no upper bound, so its durations appear only in the total count.
     let count = times.buckets.iter().map(value).sum();
     Observed { buckets, count, sum: as_f64(value(&times.sum_micros)) / 1e6 }
 }

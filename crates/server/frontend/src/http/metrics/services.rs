@@ -8,7 +8,8 @@ use super::Families;
 /// Maximum number of services with their own label. The rest are summed under the empty name.
 const NAMED_MAX: usize = 1000;
 
-/// Adds the metrics of each service. With `hides_names`, all are summed under the empty name.
+/// Adds each service's instance counts, and whether the service is down. With `hides_names`, the
+/// numbers of all services are added up and reported as one service whose `service` label is empty.
 pub(super) fn add_services(families: &mut Families, counts: &InstanceCounts, hides_names: bool) {
     let mut unnamed = [0; State::ALL.len()];
     let mut unnamed_down = 0;

@@ -29,7 +29,7 @@ pub(super) async fn list(member: &impl Member, parts: &Parts) -> Result<Reply, A
     let mut object = gojson::Object::open(&mut body);
     let out = object.key("users");
     if users.is_empty() {
-        // etcd's list is a nil slice then, which Go encodes like this.
+        // Without users, etcd's list is a nil slice, which Go encodes as `null`.
         out.push_str("null");
     } else {
         gojson::push_list(out, &users, |out, (name, roles)| push_user(out, name, roles));
