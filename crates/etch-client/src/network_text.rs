@@ -24,7 +24,8 @@ pub(crate) fn dial(network: &str, address: &str, error: &io::Error) -> Failure {
 /// a connection that ends before the response is complete.
 #[cfg(feature = "v2")]
 pub(crate) fn exchange(endpoint: &str, closed: &str, error: &(dyn StdError + 'static)) -> Failure {
-    // The libraries wrap each other's errors. The outermost one that we know decides the message.
+    // The libraries wrap each other's errors. The outermost error of a known type decides the
+    // message.
     let mut cause = Some(error);
     while let Some(error) = cause {
         if let Some(failure) = error.downcast_ref::<Failure>() {

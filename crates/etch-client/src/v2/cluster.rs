@@ -211,8 +211,9 @@ impl Client {
                 Err(failure) => failure,
             };
 
-            // Unless it is safe to repeat, a request that may have been executed ends here. The
-            // next request then begins with another endpoint, or it would fail in the same way.
+            // A request that may have been executed is retried only if it is safe to repeat.
+            // Otherwise the next request begins with another endpoint, because this endpoint would
+            // probably fail again.
             let may_retry = repeat == Repeat::Freely || failure.is_unsent();
             failures.push(failure);
             if !may_retry {

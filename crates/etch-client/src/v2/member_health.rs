@@ -83,8 +83,9 @@ impl Client {
                 }
             }
 
-            // Guessed and shared URLs are expected to fail. So if another URL has worked, only the
-            // failures of the member's own URLs are reported.
+            // A URL that is guessed from a peer URL, or shared with other members, is expected to
+            // fail. So if another URL has worked, report only the failures of the URLs that no
+            // other member advertises.
             failures.retain(|(failed, _)| own.contains(failed));
             return MemberHealth { failures, response: Some((url.clone(), is_healthy)) };
         }

@@ -39,8 +39,8 @@ const STREAM_WINDOW_MAX_BYTES: u32 = 1 << 20;
 /// The largest window that HTTP/2 allows.
 const WINDOW_MAX_BYTES: u32 = u32::MAX >> 1;
 /// The most streams on one connection of the stream pool. Unread streams must not exhaust the
-/// connection's window. This many cannot, even though the HTTP/2 library charges each small frame
-/// 256 bytes against half of that window.
+/// connection's flow-control window. This many streams cannot exhaust it, even though the HTTP/2
+/// library charges each small frame 256 bytes against half of that window.
 const CONNECTION_STREAMS_MAX: usize = 64;
 
 /// A member and the connections to it.

@@ -370,7 +370,8 @@ impl Client {
                 })
             });
             let outcome = self.in_time(attempts).await;
-            // A timeout drops `run` in the middle of an attempt, which then has to be ended here.
+            // A timeout cancels `Failover::run` in the middle of an attempt, so end that attempt
+            // here.
             failover.end_attempt();
 
             // A hung member keeps its connection open. Try it last from now on, or every call that

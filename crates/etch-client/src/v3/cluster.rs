@@ -63,8 +63,8 @@ impl Client {
         self.change_members("/etcdserverpb.Cluster/MemberPromote", request).await
     }
 
-    /// Members also hold the v2 keys, so a change of membership needs a root of v2 while v2 auth is
-    /// on. That is why the request carries the user's password.
+    /// Members also hold the v2 keys. So while v2 auth is on, only a v2 user with the root role may
+    /// change the membership. That is why the request carries the user's password.
     async fn change_members<A: prost::Message + Default>(
         &self,
         path: &'static str,

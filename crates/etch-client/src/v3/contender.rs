@@ -142,8 +142,8 @@ impl Contender {
         (outcome, receiver)
     }
 
-    /// Joins the queue, waits for the turn, and publishes the result. Once no caller is left, it
-    /// deletes the entry, unless a caller has claimed it.
+    /// Joins the queue, waits until the entry is at the front, and publishes the result. Once no
+    /// caller is left, deletes the entry, unless a caller has claimed the entry.
     async fn attempt(self: &Arc<Self>, value: Option<Bytes>, outcome: Outcome) {
         let mut unattended = std::pin::pin!(self.unattended(&outcome));
         let _writer = tokio::select! {
@@ -220,8 +220,9 @@ impl Contender {
         }
     }
 
-    /// A write with an unknown outcome may create the key much later. So this task deletes the key
-    /// whenever it appears without a holder, until it has not changed for [`LATE_WRITE_TIME`].
+    /// A write with an unknown outcome may create the key much later. So this method starts a task
+    /// that deletes the key whenever the key appears without a holder. The task ends once the key
+    /// has not changed for [`LATE_WRITE_TIME`].
     fn start_sweeper(self: &Arc<Self>) {
         let this = Arc::clone(self);
         let sweeper = tokio::spawn(async move {
@@ -264,8 +265,8 @@ impl Drop for Contender {
         let Some(state) = all.get_mut(&self.queue.key) else { return };
         state.users -= 1;
 
-        // A held entry may outlive all its `Contender`s, but a later cleanup must know that it is
-        // held.
+        // A held entry may outlive all its `Contender`s. Keep the state then, or a later cleanup
+        // would delete the held entry.
         if state.users == 0 && state.held.is_none() {
             all.remove(&self.queue.key);
         }

@@ -150,7 +150,8 @@ impl Failover<'_> {
             return members.pop();
         }
 
-        // A write gets only one chance, so it waits a while for a member that has a leader.
+        // A write that has been sent is not retried. So wait a while for a member that has a
+        // leader.
         let needs_leader = self.is_sent.is_some() && began.elapsed() < LEADER_WAIT;
         let error = match health::choose(members).await {
             Ok((Fitness::Degraded, _)) if needs_leader => Status::unavailable(NO_LEADER).into(),
@@ -194,7 +195,8 @@ impl Client {
                 continue;
             }
 
-            // The check's response waits behind a large transfer, so only silence is a failure.
+            // A large transfer can delay the check's response. So the check times out only if no
+            // bytes move on the connection.
             let check = member.activity.unless_silent(health::RESPONSE_TIMEOUT, member.check());
             let is_working = matches!(check.await, Some(Ok(Fitness::Working)));
             if is_working {

@@ -107,7 +107,7 @@ impl Member {
 
     /// Like [`Self::check`], but fails for a port that speaks HTTP/2 without serving etcd's API.
     pub(super) async fn check_is_etcd(&self) -> Result<(), Error> {
-        // A refusal by etcd proves as much as a response.
+        // An error from etcd also proves that the port serves etcd's API.
         let call = async |path| match send_empty(self.channel.clone(), path).await {
             Err(error) if !error.is_from_etcd() => Err(error),
             _ => Ok(()),
@@ -144,7 +144,7 @@ pub(super) async fn choose(members: &[Arc<Member>]) -> Result<(Fitness, usize), 
     let mut checks = FuturesUnordered::new();
     let mut best = Err(Error::NoEndpoints);
     loop {
-        // One more check starts after each result, and after each head start without a result.
+        // One more check starts after each result, and whenever `HEAD_START` passes without one.
         if let Some((position, member)) = unchecked.next() {
             checks.push(async move { (position, member.check().await) });
         }

@@ -62,7 +62,7 @@ impl KeepAlive {
                 self.give_up_at = Some(confirmed.deadline());
             }
 
-            // The next renewal is a new one, and is sent without delay.
+            // The next renewal must not reuse an attempt in flight, nor wait for a retry interval.
             self.renewer.cancel_attempts();
             self.renewer.allow_sending_from(called);
 
@@ -91,8 +91,8 @@ impl KeepAlive {
         running.0.renew_until_expired(each).await
     }
 
-    /// Moves `give_up_at` if it has passed while nobody called [`Self::run`], because the lease may
-    /// still exist.
+    /// `give_up_at` may have passed during a break, in which nobody called [`Self::run`]. The lease
+    /// may still exist, so this method postpones `give_up_at`.
     fn resume_after_break(&mut self) {
         while self.give_up_at.is_some_and(|limit| limit <= Instant::now()) {
             // A response may have arrived during the break.

@@ -225,7 +225,8 @@ impl Client {
                     tokio::time::sleep(backoff).await;
                     backoff += OUTDATED_BACKOFF_STEP;
 
-                    // A simple token holds no auth revision, so a new one would be no better.
+                    // Unlike a JWT, a simple token does not record the revision of the users and
+                    // roles. So a new token would be no better.
                     if token.as_deref().is_some_and(is_simple) {
                         continue;
                     }
@@ -251,8 +252,8 @@ impl Client {
             State::Token(token) => return Ok(Some(token.clone())),
             State::Disabled => return Ok(Some(PLACEHOLDER_TOKEN.to_owned())),
             // Once auth is enabled, a request without a token is refused, which triggers a login.
-            // With a certificate it would run as the certificate's user instead, so such a client
-            // logs in before each request.
+            // But if the client has a certificate, the member runs that request as the
+            // certificate's user. So a client with TLS settings logs in before each request.
             State::DisabledWithoutToken if !self.has_tls_settings() => return Ok(None),
             State::DisabledWithoutToken | State::LoggedOut | State::PlaceholderRefused => {}
         }
@@ -261,8 +262,8 @@ impl Client {
         member.login.join(|| self.clone().log_in(member.channel.clone(), credentials)).await
     }
 
-    /// Requests a token. While a password is being changed, the password source and the cluster may
-    /// disagree, and either can be ahead.
+    /// Requests a token. While a password is being changed, either the password source or the
+    /// cluster may get the new password first.
     async fn log_in(
         self,
         channel: Channel,
@@ -270,8 +271,9 @@ impl Client {
     ) -> Result<Option<String>, Error> {
         let Credentials { user, password } = credentials;
 
-        // If the source is ahead, the cluster still expects the previous password. The cluster may
-        // also change between these two attempts, so the new password is tried once more below.
+        // If only the source has the new password, the cluster still expects the previous one. The
+        // cluster may get the new password between these two attempts, so the new password is tried
+        // once more below.
         let accepted = self.login().accepted_password().clone();
         if let Some(previous) = accepted.filter(|accepted| *accepted != password) {
             for password in [&password, &previous] {
@@ -284,8 +286,8 @@ impl Client {
 
         let outcome = self.request_token(&channel, &user, &password).await;
 
-        // If the cluster is ahead, wait for the source. A client that has never logged in does not
-        // wait, so that a wrong password fails at once.
+        // If only the cluster has the new password, wait for the source to get it. A client that
+        // has never logged in does not wait, so that a wrong password fails at once.
         let has_logged_in = self.login().accepted_password().is_some();
         if let Err(error) = &outcome
             && error.is(Reason::WrongPassword)
@@ -329,8 +331,8 @@ impl Client {
         let send = |channel| self.exchange(channel, method, Request::new(raw::encode(&request)));
         let mut response = send(channel).await;
 
-        // By default a learner refuses logins. This client may have been narrowed to that learner,
-        // so look for a voter among the original endpoints.
+        // By default a learner refuses logins. That learner may be the only endpoint left to this
+        // client, so look for a voter among the endpoints of the original client.
         let others = self.original_members().all();
         let is_from_learner =
             response.as_ref().is_err_and(|status| Error::from(status.clone()).is_from_learner());
@@ -343,7 +345,8 @@ impl Client {
                 self.login().keep(response.token.clone(), password);
                 Ok(Some(response.token))
             }
-            // Auth is disabled, so there is no token. `token` decides what later requests carry.
+            // Auth is disabled, so there is no token. `Self::token` decides what later requests
+            // carry.
             Err(status) if is_without_auth(&status) => {
                 self.login().keep_disabled();
                 Ok(None)

@@ -62,7 +62,7 @@ impl Client {
     pub async fn mirror(&self, prefix: impl AsRef<[u8]>) -> Result<Mirror, Error> {
         let prefix = op::owned(prefix);
 
-        // Only the changes made before the listing began are certain to be in it.
+        // The listing is certain to contain only the changes that were made before it began.
         let (confirmations, confirmed_at) = watch::channel(Instant::now());
         let (sender, states) = watch::channel(Ok(Arc::new(load(self, &prefix).await?)));
 
@@ -164,7 +164,8 @@ enum Wakeup {
 }
 
 impl Follower {
-    /// Follows the watch, and lists the keys again whenever that is not enough.
+    /// Applies the watch's events, and lists the keys again whenever events cannot keep the mirror
+    /// current.
     async fn maintain(&self) -> Result<Infallible, Error> {
         loop {
             self.follow().await?;
@@ -312,7 +313,8 @@ async fn compare(
     }
 
     // If no key has changed, the mirror is current, but its old revision may be compacted. So read
-    // at the present revision. Otherwise read at the mirror's revision, and let it catch up later.
+    // at the present revision. Otherwise read at the mirror's revision; the confirmation then
+    // counts once the mirror has reached the present revision.
     let is_quiet = newer.kvs.is_empty() && usize::try_from(newer.count) == Ok(state.keys.len());
     let read_at = if is_quiet { present } else { state.revision };
     let revision = if is_quiet { state.revision } else { present };

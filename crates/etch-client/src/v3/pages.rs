@@ -39,8 +39,8 @@ impl Client {
             let Some((client, mut request)) = next else { return Ok(None) };
             let mut page = client.page(&mut request).await?;
 
-            // All pages are read at the revision of the first one. A member puts its current
-            // revision into the header, so that is replaced.
+            // All pages are read at the revision of the first page. A member puts its current
+            // revision into the header, so overwrite the header's revision.
             let header = page.header.get_or_insert_default();
             if request.revision <= 0 {
                 request.revision = header.revision;

@@ -44,8 +44,9 @@ pub(super) struct QueueEntry {
 /// An entry that has reached the front of its queue: a held lock, or a leadership.
 pub(super) struct Turn {
     pub(super) entry: QueueEntry,
-    /// The header of a response that showed the entry at the front. Its revision is a lock's fencing
-    /// token, as in Go. That revision is before the entry's deletion, so the next holder's is higher.
+    /// The header of a response that showed the entry at the front. Its revision is a lock's
+    /// fencing token, as in Go. That revision is before the entry's deletion, so the next holder's
+    /// token is higher.
     pub(super) header: ResponseHeader,
     /// When `monitor` found that the entry was gone.
     deleted_at: watch::Sender<Option<Instant>>,
@@ -79,7 +80,8 @@ impl Queue {
         let header = response.header.unwrap_or_default();
 
         // In both branches, the first operation is about the session's key, and the second reads
-        // the oldest key. If the first one was the put, the transaction's revision created the key.
+        // the oldest key. If the first operation was the put, the key's create revision is the
+        // revision of the transaction.
         let pair = |position: usize| match &response.responses.get(position)?.response {
             Some(Response::Range(range)) => range.kvs.first(),
             _ => None,

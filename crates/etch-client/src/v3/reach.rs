@@ -65,8 +65,9 @@ impl Client {
     pub async fn reach_member(&self, member: &Member, members: &[Member]) -> Result<Self, Error> {
         let MemberUrls { own, guessed, shared } = member_urls(member, members);
 
-        // The URLs are in this order: own, guessed, shared, and then the client's other endpoints.
-        // So the position of a URL tells its kind.
+        // `urls` lists those that only this member advertises, those guessed from its peer URLs,
+        // those that it shares with other members, and then the client's other endpoints. So the
+        // position of a URL tells its kind.
         let preferred = own.len() + guessed.len();
         let advertised = [own.clone(), guessed, shared].concat();
         let mut urls = advertised.clone();
@@ -136,8 +137,8 @@ impl Client {
     }
 }
 
-/// Returns the error for a member that was not reached. Each mismatch has the position of its URL in
-/// `urls`, which begins with the member's `own_count` own URLs.
+/// Returns the error for a member that was not reached. Each mismatch comes with the position of
+/// its URL in `urls`. The first `own_count` of `urls` are those that only this member advertises.
 fn unreached(
     mismatches: Vec<(usize, Mismatch<Error>)>,
     urls: &[String],

@@ -72,9 +72,9 @@ pub(super) struct Renewal {
 struct Attempt {
     member: Arc<Member>,
     sent: Instant,
-    /// Whether it was sent on the stream of an earlier renewal.
+    /// Whether this renewal was sent on the open stream of an earlier renewal.
     was_open: bool,
-    /// Whether it uses a connection from [`Renewer::spare_slot`].
+    /// Whether this renewal uses a connection from [`Renewer::spare_slot`].
     is_on_spare: bool,
     task: OwnedTask<Result<Reply, Error>>,
 }
@@ -133,9 +133,9 @@ impl Renewer {
     /// Sends renewals from `due` on, until one is confirmed.
     pub(super) async fn renew_at(&mut self, due: Instant) -> Result<Renewal, Error> {
         loop {
-            // Wait for an attempt to finish, until it is time to send the next one. If that time has
-            // come, use no timer: it would never fire for a caller that always cancels within the
-            // timer's resolution.
+            // Wait for an attempt to finish, but only until the next attempt is due. If the next
+            // attempt is due already, use no timer: a timer would never fire for a caller that
+            // always cancels within the timer's resolution.
             let send_at = due.max(self.retry_at);
             let finished = poll_fn(|context| self.poll_attempts(context));
             let finished = if send_at <= Instant::now() {
@@ -218,8 +218,8 @@ impl Renewer {
         Ok((member, stream))
     }
 
-    /// Returns room on a newer connection if a renewal at this member is overdue, because its
-    /// connection may be dead, in TCP's backoff, or busy with a large response.
+    /// The connection of an overdue renewal may be dead, in TCP's backoff, or busy with a large
+    /// response. So if a renewal at `member` is overdue, returns a slot on a newer connection.
     fn spare_slot(&self, member: &Arc<Member>) -> Option<StreamSlot> {
         let overdue = self.attempts.iter().rfind(|other| Arc::ptr_eq(&other.member, member))?;
 
@@ -292,7 +292,7 @@ impl Confirmed {
     }
 }
 
-/// Sends one renewal on `stream`. If there is none, opens a new stream, on `spare` if that is given.
+/// Sends one renewal on `stream`. Without a stream, opens one, in the slot `spare` if given.
 async fn exchange(
     client: Client,
     member: Arc<Member>,

@@ -127,7 +127,8 @@ impl Watcher {
             let was_open = self.stream.is_some();
             let error = match self.receive().await {
                 // The token of a stream cannot be replaced, but opening another stream logs in
-                // again. A stream that was just opened has had those logins, so its refusal is final.
+                // again. If the stream was just opened, logging in again has been tried already, so
+                // the refusal is final.
                 Ok(response) if was_open && self.has_lost_token(&response) => ended(),
                 Err(error) if was_open && self.client.can_renew(&error) => ended(),
                 Ok(response) if has_lost_leader(&response) => Status::unavailable(NO_LEADER).into(),

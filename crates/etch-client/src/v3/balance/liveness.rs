@@ -59,7 +59,8 @@ impl Activity {
                 return Some(result);
             }
 
-            // Bytes may have moved during the wait. The limit then counts from the last of them.
+            // Bytes may have moved during the wait. `limit` then counts from when the last byte
+            // moved.
             remaining = limit.checked_sub(self.silence())?;
         }
     }

@@ -18,7 +18,7 @@ const UNCLAIMED_TIME: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(in crate::v3) struct PendingLogin(Mutex<Option<Receiver>>);
 
-/// Its value is `None` while the login runs.
+/// Receives the outcome of a login. The value is `None` while the login runs.
 type Receiver = watch::Receiver<Option<Outcome>>;
 
 #[derive(Clone)]

@@ -1,5 +1,6 @@
-//! Decides when a watcher checks the cluster's history, and against what. The checks themselves are
-//! in `continuity` and `listing`.
+//! A restored or replaced cluster may lack the changes that a watcher has seen: it has another
+//! history. This module decides when a watcher checks for another history, and against what. The
+//! checks themselves are in `continuity` and `listing`.
 
 use std::time::Duration;
 
@@ -11,10 +12,11 @@ use crate::v3::client::Task;
 use crate::v3::etcdserverpb::WatchCreateRequest;
 use crate::v3::{Client, Error, WatchResponse};
 
-/// How often the history is checked while a stream is open. A proxy keeps the stream open even if
-/// the cluster behind it is replaced.
+/// A proxy keeps a stream open even if the cluster behind the proxy is replaced. So at this
+/// interval, a watcher checks that the cluster still has the changes that the watcher has seen.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Each stream to the member lengthens that interval by this much, which limits the rate of checks.
+/// Many watchers would flood a member with checks. So each open stream to the member adds this much
+/// to `CHECK_INTERVAL`.
 const CHECK_SPACING: Duration = Duration::from_millis(100);
 
 /// The history checks of one watcher.
@@ -27,12 +29,13 @@ pub(super) struct Checker {
     received_at: Instant,
     /// When the next check is due, without [`CHECK_SPACING`].
     check_at: Instant,
-    /// Returns the cluster's revision if the history has changed.
+    /// The running check, which returns the cluster's revision if the history has changed.
     running: Option<Task<Result<Option<i64>, Error>>>,
 }
 
-/// A time without responses since the last check. If the cluster was replaced during it, later
-/// events already belong to the new history, and would pass the check.
+/// A period without responses since the last check. If the cluster was replaced during this period,
+/// later events already belong to the new history, and would pass the check. So the check also
+/// covers what the watcher had seen before the period.
 struct Silence {
     duration: Duration,
     seen_before: Seen,
@@ -69,7 +72,8 @@ impl Checker {
         self.listing.is_some()
     }
 
-    /// Records a response. `request` is the one with which the watch would continue before it.
+    /// Records a response. `request` is the watch's request, with the start revision that it had
+    /// before this response.
     pub(super) fn record(&mut self, request: &WatchCreateRequest, response: &WatchResponse) {
         let previous_at = self.received_at;
         self.received_at = Instant::now();
@@ -115,7 +119,8 @@ impl Checker {
         }
     }
 
-    /// Starts a check in the background. If it passes and the listing is due, that is compared too.
+    /// Starts a check in the background. If the check passes and the listing is due, the task also
+    /// compares the listing with the cluster.
     pub(super) fn start(&mut self, client: &Client, request: &WatchCreateRequest) {
         let check = self.prepare(client, request);
         self.longest_silence = None;

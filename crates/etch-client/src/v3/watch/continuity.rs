@@ -77,7 +77,8 @@ impl Seen {
             self.revision = self.revision.max(header.revision);
         }
 
-        // A put replaces all that earlier events have recorded, so those need not be hashed.
+        // Recording a put overwrites what earlier events have recorded. So skip the events before
+        // the last put, which saves hashing them.
         let last_put = response.events.iter().rposition(|event| event.r#type() == EventType::Put);
         for event in &response.events[last_put.unwrap_or(0)..] {
             match (event.r#type(), &event.kv) {
@@ -134,8 +135,8 @@ impl Check {
     /// Returns the cluster's revision if its history has changed.
     pub(super) async fn run(&self) -> Result<Option<i64>, Error> {
         for seen in self.seen.iter().filter(|seen| seen.revision > 0) {
-            // Any read shows the cluster's ID and revision. Reading the key of the last put often
-            // settles `lacks_put` too.
+            // Any read shows the cluster's ID and revision. Read the key of the last put, because
+            // `lacks_put` then often needs no further read.
             let first = match &seen.last_put {
                 Some(put) => put.read(),
                 None => self.count_key(),
