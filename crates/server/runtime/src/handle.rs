@@ -450,7 +450,7 @@ impl Handle {
     pub async fn published(&self) {
         let mut published = self.inner.published.clone();
         if published.wait_for(|done| *done).await.is_err() {
-            // The member has stopped first, so it will never be published.
+            // The member has stopped before it could publish itself, so wait forever.
             std::future::pending().await
         }
     }

@@ -156,7 +156,8 @@ impl Node {
     /// Transfers the leadership if this member has it, then stops the steps and writes their
     /// pending data. Returns why the member stopped.
     pub async fn stop(mut self) -> StopReason {
-        // Both need the steps, which have already ended after a removal or a fatal error.
+        // The hand-over and the snapshot both need the steps, which have already ended after a
+        // removal or a fatal error.
         if self.handle.stop().reason().is_none() {
             self.hand_over().await;
             self.finish_owed_snapshot().await;
@@ -219,8 +220,8 @@ fn transport_options(
         peer_urls,
     );
 
-    // Peers with different fingerprints refuse each other. Without automatic membership, nothing
-    // would tell the operator how to resolve that.
+    // Peers with different fingerprints refuse each other. Only automatic membership tells the
+    // operator how to resolve such a refusal, so the fingerprint is set only in that mode.
     let fingerprint =
         if options.policies.is_automatic { booted.stored.known_fingerprint() } else { None };
     peers::Options {

@@ -80,8 +80,8 @@ impl PeerApi for NodeApi {
             return Err(StepError::Mismatch);
         }
 
-        // `Removed` makes the sender stop. If the sender has another history, a removal in this
-        // member's history does not concern it.
+        // `Removed` makes the sender stop. A removal in this member's history does not apply to a
+        // sender with another history, so such a sender does not get the error.
         let from = NodeId(message.from);
         if self.is_removed(from) && !self.claim(from).contradicts(message.claim) {
             return Err(StepError::Removed);

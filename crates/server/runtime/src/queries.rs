@@ -50,7 +50,8 @@ async fn respond(handle: Handle, query: Query) {
     }
 }
 
-/// Sends a response. Without one, the sender is dropped, which tells the step that its query failed.
+/// Sends a response to the step. If `response` is `None`, the sender `to` is dropped, which tells
+/// the step that its query failed.
 fn give<T>(to: oneshot::Sender<T>, response: Option<T>) {
     if let Some(response) = response {
         drop(to.send(response));

@@ -12,14 +12,16 @@ use config::url::texts;
 use membership::Member;
 use runtime::Handle;
 
-/// The file with the flag of the last start, relative to the data directory. It has one line.
+/// The file that holds the last start's `--initial-advertise-peer-urls` on one line. The path is
+/// relative to the data directory.
 const FILE: &str = "member/peer-urls";
 /// Backoff after a failed announcement.
 const RETRY_BACKOFF: Duration = Duration::from_secs(2);
 /// Timeout for the request to the old peer URLs.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Announces the peer URLs if the flag differs from that of the last start, and records the flag.
+/// Announces the peer URLs if `--initial-advertise-peer-urls` has changed since the last start, and
+/// records the flag's value.
 pub(crate) async fn announce_if_changed(handle: Handle, config: Config) {
     handle.published().await;
 

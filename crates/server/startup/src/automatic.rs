@@ -98,8 +98,8 @@ impl Automatic {
             }
         };
 
-        // If this member stays out, its peer ports must respond, or the others would wait for
-        // timeouts.
+        // `conclude` may keep this process waiting outside the cluster. The peer ports must respond
+        // meanwhile, or the other members would wait for their requests to time out.
         let _peers = interim::serve_peers(peers, Presence::default, |_| None)?;
         let was_member = false;
         self.conclude(ending, was_member, &[]).await.map(ControlFlow::Break)
@@ -191,7 +191,7 @@ impl Automatic {
 
     /// Returns a message for the operator if the member must not restart by itself.
     fn why_stay_out(&self, ending: &Ending, was_member: bool) -> Option<String> {
-        // What a restart needs, for the member to join again.
+        // `condition` tells the operator which settings a restart needs to rejoin the cluster.
         let condition = match ending {
             Ending::Copy(url) => {
                 return Some(joining::copy_reason(

@@ -83,8 +83,8 @@ async fn discovered(config: &Config, attempt: Attempt) -> Result<Config, StartEr
         return Err(StartError::BootstrapOfExisting);
     }
 
-    // The service's token or URL becomes the cluster token, so that clusters that are found through
-    // different ones get different IDs.
+    // The discovery service's token or URL becomes the cluster token, so that clusters with
+    // different discovery tokens or URLs get different IDs.
     if let Some(service) = &config.v3_bootstrap {
         config.flags.initial_cluster = v3::join(service, &config).await?;
         config.flags.initial_cluster_token.clone_from(&service.token);
@@ -110,8 +110,8 @@ async fn plan_new_cluster(
     let local = members.iter().find(|member| member.name == config.flags.name);
     let local = local.map_or(NodeId(0), |member| member.id);
 
-    // The flags also say `new` if a member has lost its data, or was added or replaced later. So
-    // ask the other members, in case they already run.
+    // `--initial-cluster-state` may also be `new` for a member that has lost its data, or was added
+    // or replaced later. So ask the other members whether the cluster already runs.
     let others = members.iter().filter(|member| member.id != local);
     let urls: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
     if let Ok((running, known)) = client.get_members(&urls, ALREADY_TIMEOUT).await {
@@ -139,15 +139,16 @@ async fn plan_new_cluster(
     Ok(Plan { bootstrap_data, peers: members })
 }
 
-/// Handles peers that belong to the cluster `running` instead of the `new` one. Does nothing if no
-/// member of that cluster has started. Otherwise fails if it expects this member, and warns if not.
+/// Handles peers that belong to the cluster `running` instead of the cluster `new`. Does nothing if
+/// no member of `running` has started. Otherwise fails if `running` expects this member to join,
+/// and logs a warning if not.
 fn check_other_cluster(
     running: ClusterId,
     new: ClusterId,
     members: &[Member],
     own_urls: Option<&Vec<String>>,
 ) -> Result<(), StartError> {
-    // While that cluster bootstraps, its initial members cannot be told from an added one.
+    // While `running` bootstraps, its initial members cannot be told from an added member.
     if !members.iter().any(has_started) {
         return Ok(());
     }
@@ -168,7 +169,7 @@ fn check_other_cluster(
     Ok(())
 }
 
-/// Whether a member has ever run in its cluster. It publishes its client URLs when it does.
+/// Whether a member has ever run in its cluster. A member publishes its client URLs at its start.
 fn has_started(member: &Member) -> bool {
     !member.client_urls.is_empty()
 }

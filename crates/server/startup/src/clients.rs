@@ -136,8 +136,9 @@ impl AcceptLoop {
     }
 
     async fn accept(&mut self) -> io::Result<Socket> {
-        // Clients over the limit wait in the listener's backlog until the member is ready, and then
-        // until the clients before them have been served. Later ones are accepted, to be refused.
+        // Clients over the connection limit wait in the listener's backlog until the member is
+        // ready, and then until the clients before them have been served. Clients that exceed the
+        // limit after that are accepted and then refused.
         while self.is_full() {
             let is_ready = self.router.try_open();
             if !is_ready {

@@ -61,7 +61,8 @@ fn own_addresses(config: &Config, listeners: &[SocketAddr]) -> Vec<IpAddr> {
         return if found.is_empty() { bound } else { found };
     }
 
-    // A wildcard listener does not tell its addresses, so the advertised ones stand in for them.
+    // A wildcard address does not show at which addresses clients reach this machine, so the
+    // advertised client addresses are used.
     let advertised =
         config.flags.advertise_client_urls.iter().filter_map(|url| url.host().parse().ok());
     found.extend(advertised.filter(is_public));

@@ -77,7 +77,8 @@ pub(crate) async fn open(
         None => open::or_bootstrap(config, options, client).await?,
     };
 
-    // If the next start has the flag too, this file tells it that the flag may be left over.
+    // If the next start also has `--force-new-cluster`, this file shows that the operator may have
+    // forgotten to remove the flag.
     options.disk.open(&path, OpenMode::CreateOrOpen).map_err(unrecorded)?;
     options.disk.sync_dir(&options.paths.wal).map_err(unrecorded)?;
     Ok(opened)

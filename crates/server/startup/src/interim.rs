@@ -101,7 +101,7 @@ pub(crate) fn serve_clients(
 
 async fn accept_clients(listener: Listener, protocol: ListenerProtocol, probes: Probes) {
     let slots = clients::slots(CONNECTIONS_MAX);
-    // This never turns true: the connections end when this task is dropped.
+    // `stop` never becomes true: the connections end when this task is dropped.
     let stop = watch::Sender::new(false);
     let mut connections = JoinSet::new();
     loop {
@@ -246,7 +246,7 @@ async fn serve(stream: Box<dyn Stream>, is_http2: bool, respond: Responder) {
 }
 
 async fn handle(request: Request<Incoming>, respond: Responder) -> Response<Full<Bytes>> {
-    // Only a hello has a body that takes effect, and no web page may send one.
+    // A hello is the only request here whose body has an effect, so web pages may not send hellos.
     let (head, body) = request.into_parts();
     if head.uri.path() == hello::HELLO_PATH && WebPages::default().is_foreign(&head, true) {
         let mut refusal = Response::new(Full::default());

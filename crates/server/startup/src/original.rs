@@ -106,8 +106,9 @@ impl Search {
     }
 }
 
-/// Checks that the data is not a copy, for a member without `auto`. Never returns for a copy: if the
-/// copy exited or kept checking, it would take over when its original restarts.
+/// Checks that the data is not a copy of a running member's data, for a member without `auto`.
+/// Never returns for a copy: if the copy exited or kept checking, it would take over when the
+/// original member restarts.
 pub(crate) async fn hold_back_copy(
     config: &Config,
     client: &Client,

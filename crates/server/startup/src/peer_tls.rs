@@ -78,7 +78,7 @@ fn mismatch(address: IpAddr, addresses: &[IpAddr], names: &[String]) -> String {
 /// Whether one of the names resolves to the address, or the address to one of the names. All
 /// queries run concurrently, so that one without a response does not use up the time of the others.
 async fn has_name(address: IpAddr, names: &[String]) -> bool {
-    // A wildcard cannot be resolved, so it can only match the result of the reverse query.
+    // A wildcard name cannot be resolved, so it can only match the reverse DNS lookup of `address`.
     let exact: Vec<String> = names.iter().filter(|name| !name.starts_with('*')).cloned().collect();
     let fits = |found: &String| {
         names.iter().any(|name| {

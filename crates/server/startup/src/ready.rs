@@ -26,7 +26,7 @@ pub(crate) async fn wait_for_cluster_version(handle: &Handle) {
     }
 }
 
-/// Reports in the log and to the supervisor that the server is ready.
+/// Logs that the server is ready, and notifies the service manager (for example systemd).
 pub(crate) fn announce(config: &Config) {
     log_ready(config);
     tokio::spawn(log_endpoints(config::url::join(&config.flags.advertise_client_urls)));

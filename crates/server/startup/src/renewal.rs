@@ -173,13 +173,13 @@ pub(crate) fn on_change<'a, F: Future + Send>(
     let mut changed = FILES.changed.subscribe();
     let mut stamps = FILES.stamps();
 
-    // The first files also start the warnings about expiry.
+    // The first call also starts the task that warns of expiring certificates.
     if stamps.is_empty() {
         tokio::spawn(watch_expiry(changed.clone()));
     }
 
-    // Without a stamp, the first check counts as a change. So a change since the caller has read
-    // the files is not missed.
+    // The files start without a stamp, so the first check reports them as changed. Otherwise a
+    // change made after the caller read the files could be missed.
     stamps.extend(paths.map(|path| (path.clone(), None)));
     tokio::spawn(async move {
         while changed.changed().await.is_ok() {

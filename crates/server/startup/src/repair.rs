@@ -32,7 +32,8 @@ pub(crate) async fn begin(
     let local = damaged.identity.node_id;
     let error = with_causes(&error);
 
-    // The corrupt files may not yield the members, so those of `--initial-cluster` are asked too.
+    // The member list may be unreadable in the corrupt files, so also ask the members in
+    // `--initial-cluster`.
     let mut urls = peer_urls(&damaged.members, local);
     let listed = config.flags.initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
     let others = listed.filter(|(name, _)| *name != config.flags.name);

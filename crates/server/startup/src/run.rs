@@ -151,14 +151,16 @@ async fn serve(
         Ok(ControlFlow::Continue(opened)) => opened,
     };
 
-    // Start the member. Peers are served at once, because it needs a quorum to become ready.
+    // Start the member. Peers are served at once, because the member needs a quorum to become
+    // ready.
     let v2_default = V2Default { flag: config.flags.enable_v2, found: booted.found };
     let node = start_node(&config, options, network, booted, initial_members.clone())?;
     let handle = node.handle().clone();
     let supervisor = automatic.as_ref().map(|automatic| automatic.supervise(&node)).transpose()?;
     peers.into_iter().try_for_each(|port| port.serve(handle.transport().clone()))?;
 
-    // Serve clients, until a signal, a repair, automatic membership or the member itself ends that.
+    // Serve clients until a signal arrives, a repair is due, automatic membership demands a stop,
+    // or the member stops by itself.
     let audit = api_options.audit.clone();
     let api = Api::new(handle.clone(), api_options);
     let router = router_of(&config, &api, audit, exporter.as_ref(), dns.as_ref());
@@ -169,7 +171,7 @@ async fn serve(
         let frontend =
             Serving { config: &config, api, router, v2_default, root_password, initial_members };
         let is_ready = frontend.open(&served, clients, dns.as_ref(), automatic.as_ref()).await?;
-        // Unless a repair may follow, one of the other branches below ends the server.
+        // If no repair can follow, wait forever: another branch of the `select!` ends the server.
         if !(is_ready && config.repairs_itself()) {
             pending::<()>().await;
         }
@@ -210,7 +212,7 @@ fn start_exporter(config: &Config) -> Result<Option<Exporter>, StartError> {
 }
 
 /// Returns what automatic membership must act on after the member has stopped, if anything.
-/// `diagnosed` is what it has found itself while the member was running.
+/// `diagnosed` is the ending that automatic membership found while the member was running.
 fn final_ending(handle: &Handle, exit: &Exit, diagnosed: Option<Ending>) -> Option<Ending> {
     let removal = (*exit == Exit::Removed).then_some(Ending::Removed);
     runtime::hello::divergence(handle).or(diagnosed).or(removal)

@@ -109,7 +109,8 @@ impl Serving<'_> {
             return Ok(false);
         }
 
-        // Release the held connections. With `auto`, the listeners now accept their first ones.
+        // Release the held connections. With `auto`, no connection was held, and the listeners only
+        // now begin to accept connections for the member.
         drop(probes);
         if let Some(dns) = dns {
             dns.answer_from(handle);
@@ -145,7 +146,7 @@ impl Serving<'_> {
         true
     }
 
-    /// Enables auth with this password for root, unless auth is on. Retries until it is.
+    /// Enables auth with this password for root, unless auth is on. Retries until auth is on.
     async fn enable_auth(&self, password: &str) {
         let is_off = || self.api.handle().auth_revision().is_none();
         while is_off() {
@@ -160,8 +161,9 @@ impl Serving<'_> {
         }
     }
 
-    /// Warns if root has another password, or replaces that with `--root-password-reset`. The member
-    /// has just published itself through the log, so its stored hash is current.
+    /// Warns if root's stored password differs from `password`, or resets the stored password if
+    /// `--root-password-reset` is set. The member has just published itself through the log, so its
+    /// stored hash is current.
     async fn check_root_password(&self, password: &str) {
         loop {
             match self.api.is_root_password(password).await {
@@ -190,7 +192,7 @@ impl Serving<'_> {
     }
 }
 
-/// Builds the router from which those of all client listeners are derived.
+/// Builds the base router, from which each client listener derives its own router.
 pub(crate) fn router_of(
     config: &Config,
     api: &Arc<Api>,

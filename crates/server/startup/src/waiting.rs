@@ -72,7 +72,8 @@ async fn find_cause(handle: &Handle, member: &Member, peer: &mut Peer) {
                 let expected = handle.cluster_id().0;
                 (Peer::FOREIGN, format!("cluster ID mismatch: {:x}, expected {expected:x}", id.0))
             }
-            // The right member responds, so the request shows no more than the missing connection.
+            // The expected member responds, so its response does not explain the missing
+            // connection.
             None if handle.is_status_of(member, &status) => return,
             None => ("other", "another member responds at its address".to_owned()),
         },

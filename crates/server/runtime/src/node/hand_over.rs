@@ -23,9 +23,9 @@ const TRANSFER_POLL: Duration = Duration::from_millis(10);
 struct Candidate {
     /// Whether the voter keeps running; `None` if it has not responded.
     stays: Option<bool>,
-    /// Whether its log has all committed entries.
+    /// Whether the voter's log has all committed entries.
     is_current: bool,
-    /// The number of voters that it reaches; `None` if it has not responded.
+    /// The number of voters that this voter reaches; `None` if this voter has not responded.
     reached_voters: Option<usize>,
     /// The oldest connection is preferred.
     connected_since: Reverse<Instant>,

@@ -175,7 +175,7 @@ impl Handle {
             });
         }
 
-        // Go's etcd does not have the path, so only its version and its cluster can be found out.
+        // Go's etcd does not serve the status path, so ask only for its version and cluster ID.
         let response = calls.call(url, &Call::get("/version"), TIMEOUT).await?;
         let versions: ServerVersions = serde_json::from_slice(&response.body).map_err(malformed)?;
         let cluster_id = calls.call(url, &Call::get("/members"), TIMEOUT).await?.cluster_id();

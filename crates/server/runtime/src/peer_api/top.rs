@@ -42,8 +42,8 @@ impl Handle {
 
         let mut failure = ClientError::NoUrl.to_string();
         for url in &member.peer_urls {
-            // The response names only its cluster, and another member may listen at this URL. So
-            // the status is requested too, which names the member.
+            // Another member may listen at this URL, and the response with the counts names only
+            // the cluster. So also request the status, which names the member.
             let (response, status) =
                 join(self.inner().calls.call(url, &call, timeout), self.status_at(url)).await;
             let is_stranger = status.is_ok_and(|status| !self.is_status_of(member, &status));

@@ -33,7 +33,8 @@ impl Handle {
         request: ChangesRequest,
         may_read: impl Fn(&[u8]) -> bool + Send + 'static,
     ) -> Result<ChangesResponse, EtcdError> {
-        // A large delete is acknowledged before it has its tombstones, so the list would lack it.
+        // A large delete is acknowledged before its tombstones are written. Wait for the
+        // tombstones, or the list of changes would lack the delete.
         let unfinished = || self.with_machine(|machine| machine.store().unfinished_delete());
         let awaited = self.with_machine(|machine| machine.store().current_revision()).await;
         while !request.v2 && unfinished().await.is_some_and(|delete| delete <= awaited) {
@@ -132,7 +133,8 @@ impl Handle {
                     return Some(());
                 }
 
-                // A competing history may be the previous writer's. The `Archive` step finds out.
+                // A history that seems to compete may only be that of the archive's previous
+                // writer. Have the `Archive` step examine the histories, then check again.
                 self.send(Message::Archive(ToArchive::Wake));
                 self.inner().shared.archiving.surveyed().await;
             }
@@ -177,7 +179,7 @@ fn list_v3_changes(
     request: &ChangesRequest,
     may_read: &impl Fn(&[u8]) -> bool,
 ) -> Result<ChangesResponse, EtcdError> {
-    // Another large delete may have begun meanwhile. The list ends before it.
+    // Another large delete may have begun meanwhile. The list ends before that delete.
     let state = &*inner.shared.state;
     let last_complete = |store: &mvcc::Store| {
         store.unfinished_delete().map_or(store.current_revision(), |delete| delete - 1)
@@ -194,8 +196,8 @@ fn list_v3_changes(
             continue;
         }
 
-        // Copying the overlay blocks writes, so one copy serves all steps. The requested rows that
-        // it lacks are in the database already, and so in every later view.
+        // Copying the overlay blocks writes, so one copy serves all steps of the search. Requested
+        // rows that the copy lacks are already in the database, so every later view has them.
         let overlay = overlay.get_or_insert_with(|| state.blocking_read().overlay.clone());
         let rows = OverlayHistory { overlay, view: &state.view() };
         settle(inner, selection.read_rows(&rows).map(Ok))?;

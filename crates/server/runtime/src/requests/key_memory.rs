@@ -46,7 +46,8 @@ impl Handle {
         if self.has_memory_for(&addition).await { Ok(()) } else { Err(EtcdError::KeyMemoryFull) }
     }
 
-    /// Whether a write fits. Only a write that creates no key may use the reserve.
+    /// Whether a write fits into the memory for keys. Only a write that creates no key may use the
+    /// reserved part of that memory.
     async fn has_memory_for(&self, addition: &Addition) -> bool {
         let memory = self.key_memory();
         if self.with_machine(|machine| machine.creates_key(addition)).await {

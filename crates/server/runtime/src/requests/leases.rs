@@ -30,8 +30,8 @@ use crate::requests::renewal_batch;
 pub(crate) const TTL_PATH: &str = "/leases/internal";
 /// The peer port's path for the renewal of one lease.
 pub(crate) const RENEW_PATH: &str = "/leases";
-/// Number of concurrent renewals per stream, if the leader does not accept batches. Each needs a
-/// connection.
+/// Number of concurrent renewals per stream, if the leader does not accept batches. Each renewal
+/// needs a connection.
 const SINGLE_RENEWALS_MAX: usize = 16;
 /// Timeout for the request to each of the leader's URLs, if the leader has recently changed its
 /// URLs and may still be listening at a former one.
@@ -231,7 +231,8 @@ impl Handle {
         let former = self.transport().former_urls(leader);
         let timeout = if former.is_empty() { Duration::MAX } else { MOVED_TIMEOUT };
 
-        // A query for the TTL waits for apply on the leader, and renewals must not queue behind it.
+        // A TTL query waits for apply on the leader. Renewals must not queue behind such a query,
+        // so they have their own pool of connections.
         let pool = if path == TTL_PATH { &self.inner().calls } else { &self.inner().renewal_calls };
         let mut raft = self.inner().shared.raft.subscribe();
         let mut headers = HeaderMap::new();

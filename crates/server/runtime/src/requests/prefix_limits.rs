@@ -135,7 +135,7 @@ impl Handle {
         let now = self.limits().now();
         let refuse = || self.refuse_for_rate(claim, writer);
 
-        // Waiting writes hold memory, so each prefix admits only a limited size of them.
+        // Waiting writes hold memory, so each prefix limits the total size of its waiting writes.
         let memory_bytes = (self.memory_limit_bytes() / WAITING_DIVISOR).min(WAITING_BYTES_MAX);
         let _waiter = claim.wait(writer, memory_bytes as u64, now).ok_or_else(refuse)?;
 

@@ -102,7 +102,8 @@ struct Pending<'a> {
 
 impl<'a> Pending<'a> {
     fn enter(count: &'a AtomicUsize, share: Option<Grant>) -> Result<Self, EtcdError> {
-        // The guard is created first, so that dropping it undoes the increment after a refusal too.
+        // Create the guard before the increment, so that its `drop` also undoes the increment when
+        // the proposal is refused.
         let pending = Self { count, share };
         let others = count.fetch_add(1, Ordering::Relaxed);
         if others >= PROPOSALS_PENDING_MAX {
@@ -301,8 +302,8 @@ impl Handle {
             None => {
                 let mut demand = Demand::from(cost);
                 // Only a small request counts towards the queue's size and gets the request
-                // timeout. A larger one has its memory already, and a burst of them takes long to
-                // write.
+                // timeout. A larger request has already been granted its memory, and a burst of
+                // large requests takes long to write.
                 if data.len() <= limits::REQUEST_SMALL_BYTES {
                     demand.waiting_bytes = data.len();
                     demand.timeout = inner.shared.options.timing.request_timeout();
@@ -313,7 +314,8 @@ impl Handle {
         let mut pending = Pending::enter(&inner.pending, Some(share))?;
         let deadline = self.deadline();
 
-        // Let apply catch up. If it does not, the error is not a timeout: nothing was proposed.
+        // Wait for apply to catch up. If apply still lags at the deadline, return the error of
+        // `check_lag` and not a timeout, because nothing was proposed.
         while let Err(error) =
             check_lag(inner.shared.raft.committed(), inner.shared.state.applied())
         {

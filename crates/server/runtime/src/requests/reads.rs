@@ -211,7 +211,8 @@ impl Handle {
                 return Some(pair);
             }
 
-            // The key has changed, and a compaction has deleted the pair. Try its current pair.
+            // The key has changed, and a compaction has deleted the old pair. Try the key's current
+            // pair.
             let published = state.blocking_read();
             latest = published.machine.store().latest(latest.without_value().key)?.clone();
         }
@@ -302,7 +303,7 @@ fn range_in_steps(
     budget: &Budget<'_>,
     request: &RangeRequest,
 ) -> Result<RangeReply, EtcdError> {
-    // The revision is protected under the lock, so that no compaction can remove it first.
+    // Protect the revision while the lock is held, or a compaction could remove the revision first.
     let shared = &inner.shared;
     let published = shared.state.blocking_read();
     let mut cursor = published.machine.store().cursor(request)?;
@@ -332,7 +333,7 @@ fn read_txn_in_steps(
     let mut txn = published.machine.store().read_txn(request);
     let _open = shared.readers.open(txn.oldest_revision())?;
 
-    // The branch is not known yet, so the estimate covers both.
+    // The compares have not chosen a branch yet, so the estimate covers both branches.
     let pairs = request.success.iter().chain(&request.failure).map(|op| match &op.request {
         Some(Request::RequestRange(range)) => published.machine.store().estimate_pairs(range),
         _ => 0,

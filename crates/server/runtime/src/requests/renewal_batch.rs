@@ -36,7 +36,7 @@ pub(crate) fn decode_response(body: &[u8]) -> Option<Vec<Renewal>> {
     Some(integers(body)?.map(result).collect())
 }
 
-/// Returns `None` if the body ends within an integer, or has too many.
+/// Returns `None` if the body ends within an integer, or has more than `RENEWALS_MAX` integers.
 fn integers(body: &[u8]) -> Option<impl Iterator<Item = i64>> {
     let (integers, rest) = body.as_chunks();
     if !rest.is_empty() || integers.len() > RENEWALS_MAX {

@@ -129,7 +129,9 @@ impl<'a> Budget<'a> {
         let bytes = self.inner.router.shares.cap_estimate(pairs * SCAN_PAIR_BYTES);
         self.scan_estimate.set(bytes);
 
-        // Only a measured size may restart an attempt that has already waited for its memory.
+        // Failing to reserve memory restarts the read. An attempt that has already waited for
+        // memory must not restart because of a mere estimate, so such an attempt reserves nothing
+        // here.
         if !self.has_waited {
             self.cover(bytes);
         }
@@ -154,8 +156,8 @@ impl<'a> Budget<'a> {
         self.total.set(bytes);
         if bytes > self.held().max(limits::RESPONSE_SMALL_BYTES) {
             let more = Demand::to_send(bytes - self.held());
-            // The response is in memory already. A client that has waited for it may overdraw the
-            // pool instead of reading it again.
+            // The response is in memory already. An attempt that has waited for memory may overdraw
+            // the pool, so that the response need not be read again.
             if self.has_waited {
                 self.extend(|| Some(self.client.overdraw(Resource::ResponseMemory, more)));
             } else {
@@ -183,8 +185,8 @@ impl<'a> Budget<'a> {
 
     /// Adds the result of `take` to the grant, or records that the memory has run out.
     fn extend(&self, take: impl FnOnce() -> Option<Grant>) {
-        // The read has used up its grant. Unless the pool learns that, it counts those bytes twice:
-        // as promised, and in the size of the process.
+        // Tell the pool that the read has allocated all of its grant. Otherwise the pool counts
+        // those bytes twice: as granted, and as part of the size of the process.
         let mut grant = self.grant.borrow_mut();
         if let Some(grant) = &*grant {
             grant.allocated();
@@ -222,7 +224,7 @@ impl ReplyMemory for Budget<'_> {
         let loaded = self.loaded.get() + bytes;
         self.loaded.set(loaded);
 
-        // No wait would make room for this much.
+        // No wait would free enough memory for a response of this size.
         if loaded > self.inner.shared.memory_limit_bytes().min(limits::REPLY_READ_BYTES_MAX) {
             self.has_run_out.set(true);
             return Room::Never;

@@ -62,7 +62,7 @@ impl Handle {
         grant: Option<Grant>,
     ) -> Result<(OpReply, Option<Grant>), EtcdError> {
         let read = self.read_within_budget(threads, grant, move |inner, wanted, budget| {
-            // An attempt that runs out of memory is repeated, so each works on its own copy.
+            // An attempt that runs out of memory is repeated, so each attempt copies `unread`.
             let mut unread = unread.clone();
             step_to_end(&inner.shared, wanted, budget, |store, keys| {
                 Ok((unread.step(store, keys)?, unread.scan_bytes()))

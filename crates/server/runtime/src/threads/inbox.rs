@@ -73,7 +73,8 @@ impl Inbox {
         };
 
         self.0.put(|lanes| {
-            // The byte limit spares messages without data, so that heartbeats and votes still pass.
+            // Messages without data are exempt from the byte limit, so that heartbeats and votes
+            // still pass.
             let is_over_bytes = bytes > 0 && lanes.peer_bytes >= limits::INBOX_PEER_MAX_BYTES;
             if lanes.peer.len() >= PEER_MAX || is_over_bytes {
                 return Err(Full);
@@ -141,7 +142,7 @@ impl Inbox {
         let stopped = Lanes { stopped: true, ..Lanes::default() };
         let queued = self.0.put(|lanes| std::mem::replace(lanes, stopped));
 
-        // Dropping the requests wakes their clients, so it happens after the lock is released.
+        // Dropping the requests wakes their clients, so drop them after the lock is released.
         drop(queued);
     }
 
@@ -173,7 +174,8 @@ impl Lanes {
         messages.extend(self.peer.drain(..).chain(self.commands.drain(..)).map(ToRaft::Input));
         self.peer_bytes = 0;
 
-        // A batch ends with the proposal that reaches the limit, so even a large one is taken.
+        // A batch includes the proposal that reaches the byte limit, so even a proposal larger than
+        // the limit is taken.
         let mut count = 0;
         let mut bytes = 0;
         while bytes < limits::INBOX_BATCH_MAX_BYTES

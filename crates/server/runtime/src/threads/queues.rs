@@ -30,8 +30,9 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
-    /// Makes all steps end. Later messages are dropped. The queues of `Log` and `Flush` stay open
-    /// until `Raft` and `Apply` have ended and close them, so that their last writes are stored.
+    /// Makes all steps end. Later messages are dropped. The queues of `Log` and `Flush` stay open,
+    /// so that the last writes of `Raft` and `Apply` are stored. `Raft` and `Apply` close those two
+    /// queues when they end.
     pub(crate) fn close(&self) {
         self.raft.stop();
         self.fetch.close();

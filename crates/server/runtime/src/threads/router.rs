@@ -48,7 +48,8 @@ impl Host for Router {
             Message::V2Search(message) => queues.v2_search.push(message),
             Message::Scrub(message) => queues.scrub.push(message),
             Message::Archive(message) => queues.archive.push(message),
-            // `Bases` is not woken for this, which limits how often heavy writing causes a base.
+            // `Appended` does not wake the `Bases` step, which sees the message at its next run.
+            // This limits how often heavy writing makes the step write a new base to the archive.
             Message::Bases(message @ ToBases::Appended { .. }) => queues.bases.leave(message),
             Message::Bases(message) => queues.bases.push(message),
             Message::Damaged => self.damage_found.notify_one(),

@@ -96,8 +96,9 @@ pub(crate) fn spawn_log(mut log: Log, router: &Arc<Router>) -> Task<()> {
             is_open = pace.wait(|waker, is_due| queue.poll_take(waker, is_due, &mut jobs)).await;
             jobs.drain(..).for_each(|job| log.receive(job));
 
-            // If the disk is fast, the executor saves the cost of waking a thread for the other
-            // tasks. Each sample is capped, so that one slow write does not end that.
+            // A log write blocks this thread. While writes are brief on average, the executor does
+            // not wake another thread for its other tasks, which saves time. Each duration is
+            // capped in the average, so that one slow write does not turn this optimization off.
             let is_brief = average_write < BRIEF_WRITE;
             let (next, took) = executor::block(is_brief, || write_log(&mut log, &outbox)).await;
             average_write = (7 * average_write + took.min(4 * BRIEF_WRITE)) / 8;

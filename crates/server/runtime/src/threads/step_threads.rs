@@ -55,7 +55,7 @@ impl Spawner<'_> {
                 Err(_) => {}
             }
 
-            // Each of the two steps is useless without the other.
+            // `Archive` and `Bases` are useless without each other, so stop both steps.
             router.queues.archive.close();
             router.queues.bases.close();
             router.shared.archiving.note_crash();

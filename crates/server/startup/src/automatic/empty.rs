@@ -94,8 +94,8 @@ impl Automatic {
         Ok(newcomer)
     }
 
-    /// Stores a plan, and restores the data that it names, if any. The inner error says why the
-    /// restore has failed; the caller retries after it.
+    /// Stores a plan, and restores the data that the plan names, if any. The inner error says why
+    /// the restore has failed; the caller then retries.
     async fn follow(
         &self,
         plan: Plan,

@@ -65,8 +65,9 @@ pub(super) fn choose_source(config: &Config) -> Result<Source> {
         }
     }
 
-    // The history of a drill can look like the successor of an idle cluster that still runs. That
-    // cluster's next upload tells the two apart.
+    // A drill (a trial restore beside the running cluster) writes its own history to the archive.
+    // If the running cluster is idle, the drill's history looks like its successor. So wait for the
+    // running cluster's next upload, which tells the two cases apart.
     let mut histories = list(config)?;
     if settings.restore_history.is_none()
         && let Some(time) = archive::settling_time(&histories, now_ms())
@@ -199,7 +200,8 @@ pub(super) fn from_point(
     point: &RestorePoint,
     staging: &Path,
 ) -> Result<()> {
-    // Both sources are restored from a snapshot file. The archive is first replayed into one.
+    // A restore always reads a snapshot file. If the source is the archive, the archive is first
+    // replayed into such a file.
     let replayed = staging.with_extension("db");
     let (file, raise_by) = if let Some(expected) = point.snapshot {
         let path = config.automatic.restore_snapshot.as_ref();

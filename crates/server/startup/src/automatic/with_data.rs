@@ -144,7 +144,8 @@ impl Automatic {
         let responder = Responder {
             key: self.key.clone(),
             resident: Arc::new(Mutex::new(self.resident(handle.local())?)),
-            // Empty members follow this plan, so one for another cluster must not be passed on.
+            // Empty members follow the plan in this member's replies, so a plan for another cluster
+            // must not be passed on.
             plan: plan.filter(|plan| plan.cluster == handle.cluster_id()),
         };
         node.accept_hellos(responder.clone());
@@ -161,7 +162,7 @@ impl Automatic {
         loop {
             sleep(RUNNING_INTERVAL).await;
 
-            // A member that has a leader and no doubts about its peers sends no hellos.
+            // A member with a leader sends hellos only if another member may have conflicting data.
             let connected = handle.transport().connected_peers();
             let has_doubts = responder.resident().has_doubts(&handle.membership(), &connected);
             let mut reason = None;
@@ -191,16 +192,16 @@ impl Automatic {
         let round = self.round(&hello, &receivers, |_| None).await;
 
         // If a peer knows a later membership, this member may merely be lagging. A linearizable
-        // read rules that out, so the member's own state is read again after it.
+        // read makes this member catch up, so its own state is read again after that read.
         let local = || hello::describe(handle, &hello);
         let seems_behind = responder.resident().seems_behind(&local(), &round);
         let is_current = if seems_behind { handle.linearize().await.is_ok() } else { false };
         responder.resident().diagnose(&local(), &round, is_current)
     }
 
-    /// Stores the choices for `--recover-from`. A failure is only logged, so that the operator still
-    /// sees the remedy. Without the stored offer, survivors with newer data just need `--set-aside`
-    /// as well.
+    /// Stores `offer`, the choices for `--recover-from`. A failure is only logged, so that the
+    /// operator still sees the remedy. If the offer is not stored, the only cost is that surviving
+    /// members with newer data also need `--set-aside`.
     fn record(&self, offer: Offer) {
         if let Err(error) = self.volume.record_offer(offer) {
             tracing::debug!(%error, "failed to store the choices for --recover-from");

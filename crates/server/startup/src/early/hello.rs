@@ -39,7 +39,8 @@ impl<'a> Hello<'a> {
         let _compression = take_field(&mut rest, 1)?;
         let mut extensions = take_field(&mut rest, 2)?;
 
-        // A reserved value has the form 0x?A?A with equal bytes, and browsers put it first.
+        // Browsers list a reserved (GREASE) cipher suite first. Such a suite is two equal bytes of
+        // the form 0x?A.
         let has_reserved_suite =
             matches!(suites, [high, low, ..] if high == low && low & 0x0f == 0x0a);
         let mut hello = Self { has_reserved_suite, ..Self::default() };
