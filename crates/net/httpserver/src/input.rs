@@ -9,15 +9,15 @@ use tokio::io::{AsyncRead, ReadBuf};
 use crate::http1::Http1Input;
 use crate::http2::Http2Input;
 use crate::request_hook::RequestHook;
-use crate::slots::ConnectionSlot;
+use crate::slots::{Busy, ConnectionSlot};
 
 /// Reads from a client and passes the checked bytes to hyper or, for HTTP/2, to h2.
 #[derive(Debug)]
 pub struct Input {
     request_hook: RequestHook,
     version: Version,
-    /// Keeps the connection's slot taken until the connection ends.
-    _slot: ConnectionSlot,
+    /// Keeps an HTTP/2 connection from counting as idle, because only HTTP/1 obeys an order to close.
+    _busy: Option<Busy>,
 }
 
 #[derive(Debug)]
@@ -33,19 +33,18 @@ impl Input {
     #[must_use]
     pub fn http1(first: Vec<u8>, slot: ConnectionSlot, head_time: Duration) -> Self {
         let request_hook = RequestHook::default();
-        let input = Http1Input::new(first, slot.clone(), request_hook.clone(), head_time);
-        Self { request_hook, version: Version::Http1(input), _slot: slot }
+        let input = Http1Input::new(first, slot, request_hook.clone(), head_time);
+        Self { request_hook, version: Version::Http1(input), _busy: None }
     }
 
     /// Continues reading an HTTP/2 connection; `first` has the bytes that have already been read
     /// from it. The connection keeps `slot` until it ends, and is not closed because too many are
     /// idle.
     #[must_use]
-    pub fn http2(first: Vec<u8>, slot: ConnectionSlot) -> Self {
+    pub fn http2(first: Vec<u8>, slot: &ConnectionSlot) -> Self {
         let request_hook = RequestHook::default();
-        slot.set_busy();
         let input = Http2Input::new(first, request_hook.clone());
-        Self { request_hook, version: Version::Http2(input), _slot: slot }
+        Self { request_hook, version: Version::Http2(input), _busy: Some(slot.busy()) }
     }
 
     /// The hook to which the caller must pass every request of this connection.
@@ -107,5 +106,27 @@ impl Input {
             Version::Http1(input) => input.poll_drained(stream, context),
             Version::Http2(..) => Poll::Ready(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+    use crate::ConnectionSlots;
+
+    #[test]
+    fn an_http2_connection_without_requests_does_not_count_as_idle() {
+        let slots = ConnectionSlots::new(1);
+        let http1 = slots.take();
+        let is_open = || http1.poll_idle(&mut Context::from_waker(Waker::noop())).is_pending();
+        assert!(is_open());
+
+        let http2 = slots.take();
+        let _input = Input::http2(Vec::new(), &http2);
+        let request = http2.busy();
+        drop(request);
+        assert!(is_open());
     }
 }

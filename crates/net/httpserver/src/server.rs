@@ -113,7 +113,7 @@ pub async fn serve_connection<S, H: Handler>(
     let remote = handler.client();
 
     if first == PREFACE || handler.version() == Some(Version::HTTP_2) {
-        let input = Input::http2(first, slot);
+        let input = Input::http2(first, &slot);
         let request_hook = input.request_hook();
         let pings = Pings::new(limits.limits_pings.then_some(limits.ping_min_time));
         let socket = Socket::new(input, Some(pings), remote, stream, Arc::clone(&activity));

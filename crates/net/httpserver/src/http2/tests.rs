@@ -20,7 +20,7 @@ const GET_HTTP: [u8; 2] = [0x82, 0x86];
 /// Starts a server; returns the client's side, and the targets of the requests that it receives.
 fn serve() -> (DuplexStream, mpsc::UnboundedReceiver<String>) {
     let (ours, theirs) = tokio::io::duplex(1 << 20);
-    let input = Input::http2(Vec::new(), ConnectionSlot::unlimited());
+    let input = Input::http2(Vec::new(), &ConnectionSlot::unlimited());
     let request_hook = input.request_hook();
     let (seen, targets) = mpsc::unbounded_channel();
     let service = service_fn(move |mut request: Request<Incoming>| {
@@ -165,7 +165,7 @@ async fn only_empty_data_frames_are_dropped() {
         let bytes = sent.clone();
         tokio::spawn(async move { ours.write_all(&bytes).await });
         let mut stream =
-            ClientStream::new(Input::http2(Vec::new(), ConnectionSlot::unlimited()), theirs);
+            ClientStream::new(Input::http2(Vec::new(), &ConnectionSlot::unlimited()), theirs);
         let mut passed = Vec::new();
         stream.read_to_end(&mut passed).await.unwrap();
         assert!(passed == expected, "chunks of {chunk}");

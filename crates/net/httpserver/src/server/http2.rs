@@ -312,7 +312,7 @@ mod tests {
     const REQUEST: &[u8] = b"\0\0\0\x04\0\0\0\0\0\0\0\x06\x01\x05\0\0\0\x01\x82\x86\x84\x41\x01a";
 
     fn socket<S>(stream: S) -> Socket<S> {
-        let input = Input::http2(PREFACE.to_vec(), ConnectionSlot::unlimited());
+        let input = Input::http2(PREFACE.to_vec(), &ConnectionSlot::unlimited());
         Socket::new(input, None, None, stream, Arc::default())
     }
 

@@ -60,7 +60,7 @@ pub(super) fn http2_streams() -> Vec<Vec<u8>> {
 
 pub(super) fn read_http2(bytes: &[u8]) -> Option<()> {
     frontend::decoders::count_pings(&chunks(bytes));
-    let input = Input::http2(HTTP2_START.to_vec(), ConnectionSlot::unlimited());
+    let input = Input::http2(HTTP2_START.to_vec(), &ConnectionSlot::unlimited());
     let hook = input.request_hook();
     complete(async {
         let client = Client { chunks: chunks(bytes).into(), pauses: true };
