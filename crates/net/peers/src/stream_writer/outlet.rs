@@ -236,8 +236,10 @@ impl Outlet {
         }
 
         core.stats.sent_messages.add(count);
+        core.shared.appends_out.note(append_count, bytes);
+
+        // As in etcd, the statistics of a follower leave out the appends on the message stream.
         if self.is_append_stream() {
-            core.shared.appends_out.note(append_count, bytes);
             core.stats.follower.sent.add(append_count);
 
             // Measure the follower's latency only with entries that are sent for the first time.

@@ -168,6 +168,23 @@ async fn read_index_responses_use_the_message_stream_unless_the_peer_opts_in() {
 }
 
 #[tokio::test]
+async fn an_append_on_the_message_stream_is_counted() {
+    let a = Member::start(0xa).await;
+    let (mut messages, _) = open(&a, "HTTP/1.0").await;
+    let append = Message { message_type: MessageType::App, ..read_index() };
+
+    // Until the stream is attached, appends are lost, because the peer has no URL.
+    until(|| {
+        a.transport.send(vec![append.clone()]);
+        a.transport.appends_sent().count() > 0
+    })
+    .await;
+    let mut record = vec![0; usize::try_from(messages.read_u64().await.unwrap()).unwrap()];
+    messages.read_exact(&mut record).await.unwrap();
+    assert_eq!(Message::decode(record.into()).unwrap(), append);
+}
+
+#[tokio::test]
 async fn a_large_backlog_arrives_in_order_and_inline_writes_stay_small() {
     let (a, b, recorder) = recorded_pair().await;
     let sent = backlog(40);
