@@ -259,7 +259,14 @@ impl Client {
         }
 
         let Some(credentials) = self.credentials() else { return Ok(None) };
-        member.login.join(|| self.clone().log_in(member.channel.clone(), credentials)).await
+        let log_in = || self.clone().log_in(member.channel.clone(), credentials);
+        let token = member.login.join(log_in).await?;
+
+        // Auth may be enabled between a login that has found it disabled and this request.
+        if token.is_none() && matches!(*self.login().state(), State::Disabled) {
+            return Ok(Some(PLACEHOLDER_TOKEN.to_owned()));
+        }
+        Ok(token)
     }
 
     /// Requests a token. While a password is being changed, either the password source or the
@@ -345,8 +352,7 @@ impl Client {
                 self.login().keep(response.token.clone(), password);
                 Ok(Some(response.token))
             }
-            // Auth is disabled, so there is no token. `Self::token` decides what later requests
-            // carry.
+            // Auth is disabled, so there is no token. `Self::token` decides what requests carry.
             Err(status) if is_without_auth(&status) => {
                 self.login().keep_disabled();
                 Ok(None)

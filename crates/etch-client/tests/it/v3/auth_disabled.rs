@@ -30,3 +30,24 @@ async fn requests_do_not_keep_logging_in_when_auth_is_disabled() {
         assert_eq!(logins.load(Ordering::Relaxed), expected);
     }
 }
+
+/// Without a token, a member runs a request as the user in the client's certificate.
+#[tokio::test]
+async fn a_request_has_its_user_if_auth_is_enabled_right_after_the_first_login() {
+    let logins = AtomicUsize::new(0);
+    let member = Member::start(move |call| match (call.method.as_str(), call.token.as_str()) {
+        ("Authenticate", _) if logins.fetch_add(1, Ordering::Relaxed) == 0 => {
+            Reply::Refuse(Code::FailedPrecondition, "etcdserver: authentication is not enabled")
+        }
+        ("Authenticate", _) => {
+            Reply::message(&AuthenticateResponse { header: None, token: "t.1".to_owned() })
+        }
+        (_, "" | "t.1") => works(call),
+        _ => Reply::Refuse(Code::Unauthenticated, "etcdserver: invalid auth token"),
+    })
+    .await;
+    let mut config = Config::new(vec![member.url.clone()]);
+    config.user = Some(User::Password { name: "u".to_owned(), password: "p".to_owned() });
+    Client::new(config).unwrap().get("k").await.unwrap();
+    assert_eq!(member.calls_of("Range").pop().unwrap().token, "t.1");
+}
