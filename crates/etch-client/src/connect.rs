@@ -84,7 +84,7 @@ impl Dialer {
         // A proxy can forward HTTP/1.1 requests itself. For TLS and HTTP/2 it has to forward bytes through a tunnel.
         let needs_tunnel = is_tls || self.is_http2;
         if needs_tunnel {
-            tunnel(&mut io, hop, host, port).await?;
+            self.tunnel(&mut io, hop, host, port).await?;
         }
         self.finish(Box::new(io), host, is_tls, !needs_tunnel).await
     }
@@ -109,6 +109,25 @@ impl Dialer {
         let stream = stream
             .map_err(|error| network_text::dial("unix", &path.display().to_string(), &error))?;
         Ok(Box::new(stream))
+    }
+
+    /// Opens a tunnel to `host`. The proxy dials that host meanwhile, so the dial timeout applies.
+    async fn tunnel(
+        &self,
+        io: &mut TcpStream,
+        hop: &Hop,
+        host: &str,
+        port: u16,
+    ) -> Result<(), Failure> {
+        let reply = self.in_time(request_tunnel(io, hop, host, port)).await;
+        let reply = reply.map_err(|error| network_text::dial("tcp", &hop.host, &error))?;
+
+        let status = reply.split_whitespace().nth(1).unwrap_or_default();
+        if status == "200" {
+            return Ok(());
+        }
+        let line = reply.lines().next().unwrap_or_default();
+        Err(Failure::Dial(Fault::Proxy.saying(format!("proxyconnect tcp: {line}"))))
     }
 
     async fn in_time<T>(&self, connect: impl Future<Output = io::Result<T>>) -> io::Result<T> {
@@ -146,31 +165,27 @@ fn tune(stream: &TcpStream) {
     let _ = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_MAX_BYTES);
 }
 
-/// Asks an HTTP proxy to open a tunnel to `host`.
-async fn tunnel(io: &mut TcpStream, hop: &Hop, host: &str, port: u16) -> Result<(), Failure> {
+/// Sends CONNECT to an HTTP proxy, and returns the head of its response.
+async fn request_tunnel(
+    io: &mut TcpStream,
+    hop: &Hop,
+    host: &str,
+    port: u16,
+) -> io::Result<String> {
     let mut request = format!("CONNECT {host}:{port} HTTP/1.1\r\nHost: {host}:{port}\r\n");
     if let Some(value) = hop.authorization.as_ref().and_then(|value| value.to_str().ok()) {
         request.push_str(&format!("Proxy-Authorization: {value}\r\n"));
     }
     request.push_str("\r\n");
-
-    let failed = |error: io::Error| network_text::dial("tcp", &hop.host, &error);
-    io.write_all(request.as_bytes()).await.map_err(failed)?;
+    io.write_all(request.as_bytes()).await?;
 
     // The response is read byte by byte, because the bytes after the empty line belong to the
     // tunnelled connection.
     let mut reply = Vec::new();
     while !reply.ends_with(b"\r\n\r\n") && reply.len() < CONNECT_REPLY_MAX_BYTES {
-        reply.push(io.read_u8().await.map_err(failed)?);
+        reply.push(io.read_u8().await?);
     }
-
-    let reply = String::from_utf8_lossy(&reply);
-    let status = reply.split_whitespace().nth(1).unwrap_or_default();
-    if status == "200" {
-        return Ok(());
-    }
-    let line = reply.lines().next().unwrap_or_default();
-    Err(Failure::Dial(Fault::Proxy.saying(format!("proxyconnect tcp: {line}"))))
+    Ok(String::from_utf8_lossy(&reply).into_owned())
 }
 
 /// A stream of bytes in both directions.

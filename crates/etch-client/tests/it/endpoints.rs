@@ -180,6 +180,17 @@ async fn requests_follow_redirects_and_use_the_configured_http_proxy() {
 }
 
 #[tokio::test]
+async fn the_dial_timeout_ends_the_wait_for_a_tunnel() {
+    let proxy = Scripted::start(&["..."]);
+    let mut config = Config::new(vec![Endpoint::parse("https://member.invalid").unwrap()]);
+    config.http_proxy = HttpProxy::always(&proxy.url).unwrap();
+    config.dial_timeout = Duration::from_millis(100);
+    config.header_timeout = Some(Duration::from_secs(10));
+    let error = Client::new(config).unwrap().keys().get("k", Get::default()).await.unwrap_err();
+    assert!(error.to_string().contains("dial tcp"), "{error}");
+}
+
+#[tokio::test]
 async fn sync_replaces_the_endpoints_with_the_client_urls_of_the_members() {
     let members = r#"{"members":[{"id":"1","name":"a","peerURLs":[],"clientURLs":["http://a:1"]},
         {"id":"2","name":"","peerURLs":["http://b:2"],"clientURLs":null}]}"#;
