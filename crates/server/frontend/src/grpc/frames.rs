@@ -19,7 +19,7 @@ use flate2::read::GzDecoder;
 use futures_util::Stream;
 use http_body::Body;
 use types::error::GrpcCode::{Internal, ResourceExhausted, Unknown};
-use types::{EtcdError, grpc_text};
+use types::{EtcdError, grpc_text, limits};
 
 use super::preamble::Encoding;
 use super::stats::CallStats;
@@ -56,8 +56,8 @@ pub(crate) struct Check {
     /// An error found in the received data. The error is returned after the messages before it have
     /// been passed on.
     refusal: Option<Error>,
-    /// The rest of a chunk in which a compressed message has begun or ended. These bytes are
-    /// checked before the next chunk is read.
+    /// Received bytes that are not checked yet: a new chunk, or the rest of a chunk in which a
+    /// compressed message has begun or ended.
     unread: Bytes,
 }
 
@@ -326,17 +326,32 @@ impl<B> Frames<B> {
         Some(std::mem::take(&mut self.partial).freeze())
     }
 
-    /// Returns the largest size that the message being received can have, or 0 between messages.
+    /// Returns the size to reserve memory for, before more of the current message is checked. It is
+    /// 0 between messages.
     fn expected_bytes(&self) -> usize {
-        match &self.check.state {
-            // The size after decompression is not announced.
-            State::Compressed { missing, bytes } => {
-                let compressed_bytes = missing + bytes.len();
-                compressed_bytes.saturating_mul(COMPRESSION_RATIO_MAX).min(self.check.limit)
+        let State::Compressed { missing, bytes } = &self.check.state else {
+            return self.partial.len() + self.missing;
+        };
+
+        // The size after decompression is not announced. But a small request must not queue behind
+        // large ones, so a short message is tried out once all of it has arrived.
+        let compressed_bytes = missing + bytes.len();
+        if compressed_bytes <= limits::REQUEST_SMALL_BYTES {
+            let rest = self.check.unread.get(..*missing);
+            if !rest.is_some_and(|rest| is_large(Read::chain(&bytes[..], rest))) {
+                return 0;
             }
-            State::Prefix(_) | State::Plain(_) | State::Done => self.partial.len() + self.missing,
         }
+        compressed_bytes.saturating_mul(COMPRESSION_RATIO_MAX).min(self.check.limit)
     }
+}
+
+/// Whether a compressed message expands beyond the size of a small request. A message that is found
+/// corrupt before that point is small.
+fn is_large(compressed: impl Read) -> bool {
+    let small_bytes = limits::REQUEST_SMALL_BYTES as u64;
+    let mut start = GzDecoder::new(compressed).take(small_bytes + 1);
+    std::io::copy(&mut start, &mut std::io::sink()).is_ok_and(|bytes| bytes > small_bytes)
 }
 
 impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
@@ -361,9 +376,9 @@ impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
                 }
             }
 
-            let mut data = std::mem::take(&mut self.check.unread);
-            if data.is_empty() {
-                data = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
+            // A new chunk may complete a compressed message, so the reservation is checked again.
+            if self.check.unread.is_empty() {
+                let data = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                     Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
                     // A reset stream or a lost connection does not count as an invalid message.
                     Some(Err(_)) => return Poll::Ready(Some(Err(EtcdError::Canceled.into()))),
@@ -373,7 +388,11 @@ impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
                     },
                 };
                 self.upload.received(data.len());
+                self.check.unread = data;
+                continue;
             }
+
+            let data = std::mem::take(&mut self.check.unread);
             match self.check.take(data) {
                 Ok(checked) => self.checked = checked,
                 Err(refusal) => break refusal,
@@ -506,6 +525,19 @@ mod tests {
             assert_eq!(frames.checked.len(), 0, "later messages are held decompressed");
         }
         assert!(frames.try_next().await.unwrap().is_none());
+    }
+
+    #[test]
+    fn only_a_message_that_is_large_after_decompression_waits_for_memory() {
+        let small = limits::REQUEST_SMALL_BYTES;
+        for (bytes, is_large) in [(100, false), (small, false), (small + 1, true), (1 << 20, true)]
+        {
+            let mut frames = Frames::new((), check(2 << 20, Encoding::Gzip, Shape::Unary));
+            frames.check.take(gzip(&vec![0; bytes]).into()).unwrap();
+            let expected_bytes = frames.expected_bytes();
+            assert_eq!(expected_bytes > small, is_large, "{bytes}");
+            assert!(expected_bytes >= bytes || !is_large, "{bytes}");
+        }
     }
 
     #[test]
