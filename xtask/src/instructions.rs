@@ -20,7 +20,7 @@ use baseline::{Baseline, Verdict};
 /// Pairs of cases, and the maximum allowed ratio between the counts of the first and the second
 /// case. These ratios do not depend on the compiler.
 const RATIOS: &[(&str, &str, f64)] = &[("get/old-revisions", "get/fresh", 1.05)];
-/// How often each case is counted.
+/// How often a case is counted at most.
 const ROUNDS: usize = 3;
 /// Pattern for the name of the only function in which callgrind counts instructions.
 const COUNTED: &str = "*counted_section*";
@@ -35,22 +35,34 @@ struct Case {
 /// The name of a case and its instructions per unit.
 type Count = (String, f64);
 
+/// Whether a case needs no further round after this count.
+type IsFinal<'a> = dyn Fn(&str, f64) -> bool + Sync + 'a;
+
 /// Counts the instructions of all cases. With `bless`, the counts become the new baseline;
 /// otherwise they are compared with it, and a case that needs more instructions is an error.
 pub(crate) fn run(bless: bool) -> Result<()> {
     let binary = build()?;
     let cases = list(&binary)?;
-    let counts = count_all(&binary, &cases)?;
     let host = host()?;
     let path = crate::workspace().join("crates/testing/micro/instructions.txt");
-    let mut failures = check_ratios(&counts);
-    if bless {
+
+    let failures = if bless {
+        let counts = count_all(&binary, &cases, &|_, _| false)?;
         std::fs::write(&path, Baseline::render(&host, &counts)).context("write baseline")?;
         println!("instructions: wrote {} cases", counts.len());
+        check_ratios(&counts)
     } else {
         let text = std::fs::read_to_string(&path).context("read baseline")?;
-        failures += compare(&Baseline::parse(&text)?, &host, &cases, &counts);
-    }
+        let baseline = Baseline::parse(&text)?;
+
+        // Further rounds can only lower a count, so they cannot fail one that has passed.
+        let has_passed = |name: &str, count| {
+            let is_in_ratio = RATIOS.iter().any(|(more, less, _)| [*more, *less].contains(&name));
+            !is_in_ratio && baseline.compare(&host, name, count).verdict != Verdict::More
+        };
+        let counts = count_all(&binary, &cases, &has_passed)?;
+        check_ratios(&counts) + compare(&baseline, &host, &cases, &counts)
+    };
     ensure!(failures == 0, "instructions: {failures} findings");
     Ok(())
 }
@@ -145,7 +157,7 @@ fn list(binary: &Path) -> Result<Vec<Case>> {
 }
 
 /// Counts several cases in parallel, one on each processor.
-fn count_all(binary: &Path, cases: &[Case]) -> Result<Vec<Count>> {
+fn count_all(binary: &Path, cases: &[Case], is_final: &IsFinal) -> Result<Vec<Count>> {
     let next = AtomicUsize::new(0);
     let counts = Mutex::new(vec![None; cases.len()]);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
@@ -155,7 +167,8 @@ fn count_all(binary: &Path, cases: &[Case]) -> Result<Vec<Count>> {
                 while let Some((at, case)) = Some(next.fetch_add(1, Ordering::Relaxed))
                     .and_then(|at| Some((at, cases.get(at)?)))
                 {
-                    let count = lowest_count(binary, case).map_err(|error| format!("{error:#}"));
+                    let count =
+                        lowest_count(binary, case, is_final).map_err(|error| format!("{error:#}"));
                     if let Ok(mut counts) = counts.lock() {
                         counts[at] = Some(count);
                     }
@@ -172,12 +185,19 @@ fn count_all(binary: &Path, cases: &[Case]) -> Result<Vec<Count>> {
     named.collect()
 }
 
-/// Counts a case [`ROUNDS`] times, and returns the lowest result.
+/// Counts a case up to [`ROUNDS`] times, and returns the lowest result.
 ///
 /// The allocator makes some random choices, and an unlucky one adds up to 5 % to the count. That is
 /// more than the tolerance, so a single count could fail although the code has not changed.
-fn lowest_count(binary: &Path, case: &Case) -> Result<f64> {
-    (0..ROUNDS).try_fold(f64::INFINITY, |lowest, _| Ok(lowest.min(count(binary, case)?)))
+fn lowest_count(binary: &Path, case: &Case, is_final: &IsFinal) -> Result<f64> {
+    let mut lowest = f64::INFINITY;
+    for _ in 0..ROUNDS {
+        lowest = lowest.min(count(binary, case)?);
+        if is_final(&case.name, lowest) {
+            break;
+        }
+    }
+    Ok(lowest)
 }
 
 /// Counts the instructions per unit of a case. The binary gets only the environment variables set
