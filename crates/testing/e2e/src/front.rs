@@ -19,8 +19,10 @@ use crate::{Authority, Process, Program, eventually, h2, nginx};
 const MEMBER_PORT: u16 = 2391;
 const PROXY_PORT: u16 = 2392;
 /// Tests of the member's own limit send more than nginx's default of 1 MiB. And the tests' client
-/// repeats no request, not even one that meets a connection which nginx is replacing.
-const NGINX_LIMITS: &str = "client_max_body_size 0; keepalive_requests 100000000;";
+/// repeats no request: not one that meets a connection which nginx is replacing, and not a watch
+/// that was quiet for nginx's default of 60 s, which happens on a slow machine.
+const NGINX_LIMITS: &str = "client_max_body_size 0; keepalive_requests 100000000; \
+    grpc_read_timeout 1h; client_body_timeout 1h;";
 
 /// What stands in front of each of our members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
