@@ -15,6 +15,8 @@ interface Toast {
   undo?: Undo;
   /** What the action applied to, if the text does not say. */
   subject?: string;
+  /** The message reports a failure, and stays until it is dismissed. */
+  isFailure?: boolean;
 }
 
 /** Takes an action back, and reports that with `notify`. What it throws is shown in the message. */
@@ -31,8 +33,17 @@ let count = 0;
 
 /** Shows a message. It replaces an older one with the same text, unless that offers Undo. */
 export function notify(text: string, undo?: Undo, subject?: string): void {
-  const others = toasts.peek().filter((it) => it.undo || it.text !== text);
-  toasts.value = [...others, { id: ++count, text, undo, subject }].slice(-TOASTS_MAX);
+  show({ text, undo, subject });
+}
+
+/** Shows why an action has failed, when its own view no longer can. */
+export function notifyOfFailure(error: unknown, action: string): void {
+  show({ text: explain(error), subject: action, isFailure: true });
+}
+
+function show(toast: Omit<Toast, "id">): void {
+  const others = toasts.peek().filter((it) => it.undo || it.text !== toast.text);
+  toasts.value = [...others, { id: ++count, ...toast }].slice(-TOASTS_MAX);
 }
 
 /** Removes all messages, whose Undo belongs to the user who got them. */
@@ -64,13 +75,15 @@ export function Toasts() {
   );
 }
 
-function Message({ id, text, undo, subject, isCollapsed }: Toast & { isCollapsed: boolean }) {
+function Message(props: Toast & { isCollapsed: boolean }) {
+  const { id, text, undo, subject, isFailure, isCollapsed } = props;
   const action = useAction();
   const [isHeld, setHeld] = useState(false);
   const close = () => {
     toasts.value = toasts.value.filter((it) => it.id !== id);
   };
-  const stays = isHeld || action.isRunning || Boolean(action.error);
+  const isBad = isFailure || Boolean(action.error);
+  const stays = isHeld || action.isRunning || isBad;
   useEffect(() => {
     if (stays) return;
     const timer = setTimeout(close, undo ? WITH_UNDO_MS : PLAIN_MS);
@@ -78,15 +91,15 @@ function Message({ id, text, undo, subject, isCollapsed }: Toast & { isCollapsed
   }, [stays]);
   return (
     <div
-      class={action.error ? "toast bad" : "toast"}
+      class={isBad ? "toast bad" : "toast"}
       hidden={isCollapsed && !stays}
       onPointerEnter={() => setHeld(true)}
       onPointerLeave={() => setHeld(false)}
       onFocusIn={() => setHeld(true)}
       onFocusOut={() => setHeld(false)}
     >
-      <Icon of={action.error ? CircleAlert : CircleCheck} />
-      <p>
+      <Icon of={isBad ? CircleAlert : CircleCheck} />
+      <p role={isFailure ? "alert" : undefined}>
         {action.error ? explain(action.error) : action.isRunning ? t("undoingNow") : text}
         {subject && <small class="block">{subject}</small>}
       </p>

@@ -118,10 +118,7 @@ for (const [title, prepare] of Object.entries(ACTIONS)) {
     const [button, report, isMade] = await begin();
     await onNextWrite(ui, (route) => route.fetch().then(() => route.continue()));
     await button.click();
-    // In v2, a changed password ends the session at once, so the page refuses by asking for a sign-in.
-    const signInNeeded = ui.page.getByText(ui.t("signInNeeded", { store: "v2" }));
-    const alert = ui.dialog.getByRole("alert");
-    const refusal = title === "v2: change one's own password" ? signInNeeded : alert;
+    const refusal = ui.dialog.or(ui.toasts).getByRole("alert");
     await expect(report.or(refusal).first()).toBeVisible();
     if (await refusal.isHidden()) expect(await isMade()).toBe(true);
   });

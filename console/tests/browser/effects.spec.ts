@@ -159,6 +159,19 @@ test("a change whose effect has grown since its preview is not made", async ({
   expect(await cluster.call("auth/role/get", { role: "ann" })).toHaveProperty("perm");
 });
 
+test("a failure stays visible when its cause removes the dialog", async ({ ui, startCluster }) => {
+  const cluster = await startCluster(1);
+  await cluster.addUser("ann", { "/a/": "READ" });
+  await ui.open(cluster, "users", "");
+  await ui.page.getByRole("button", { name: ui.t("revokeRole", { role: "ann" }) }).click();
+  await onNextWrite(ui, async (route) => {
+    await cluster.call("auth/user/delete", { name: "ann" });
+    await route.continue();
+  });
+  await ui.confirm("remove");
+  await expect(ui.toasts.getByRole("alert")).toContainText(ui.t("revokeRole", { role: "ann" }));
+});
+
 test("an Undo gives no access that a later change has added", async ({ ui, startCluster }) => {
   const cluster = await startCluster(1);
   await cluster.addUser("ann", { "/a/": "READ" });
