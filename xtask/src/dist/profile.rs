@@ -11,12 +11,27 @@ use anyhow::{Context, Result, ensure};
 use super::build::{command, rust_libraries, rustflags};
 use super::{Target, cargo, output, write};
 
-/// Rows of the benchmark. Code that none of them runs is optimised for size.
-const LOADS: &str = "idle,updates-30,updates-300,put-3,put-100k,put-auth,training,count,page-500,\
-    watch-1000,lock,gateway-put,v2-set,v2-get,v2-watch,dns,start,stall-compaction,archive";
-/// The `--only` and `--window` (seconds) of each benchmark run. Puts must continue throughout the
-/// snapshot, so its run gets enough time for a slow machine.
-const RUNS: [(&str, &str); 2] = [(LOADS, "1"), ("stall-snapshot", "15")];
+/// A run of the benchmark.
+struct Training {
+    rows: &'static str,
+    window_seconds: &'static str,
+    /// How often the run's counts are added to the profile.
+    weight: u32,
+}
+
+/// Code that none of these runs is optimised for size.
+const TRAININGS: [Training; 3] = [
+    // These rows send few requests. Without a weight, part of their path would not count as hot.
+    Training { rows: "real", window_seconds: "1", weight: 4 },
+    Training {
+        rows: "put-3,put-100k,put-auth,training,count,page-500,watch-1000,lock,gateway-put,\
+            v2-set,v2-get,v2-watch,dns,start,stall-compaction,archive",
+        window_seconds: "1",
+        weight: 1,
+    },
+    // Puts must continue throughout the snapshot, also on a slow machine.
+    Training { rows: "stall-snapshot", window_seconds: "15", weight: 1 },
+];
 const SIZE: &str = "--warm-up 0.5 --rounds 1 --steady 15 --idle 1 --keys 20000";
 /// A server ends by a signal, so its counters must live in a mapped file (`%c`).
 const MAPPED_COUNTERS: &str = "-Cllvm-args=-runtime-counter-relocation";
@@ -24,8 +39,12 @@ const MAPPED_COUNTERS: &str = "-Cllvm-args=-runtime-counter-relocation";
 const NO_VALUES: &str = "-Cllvm-args=-disable-vp";
 /// Zig rejects the flag that links the profiler's runtime.
 const SYSTEM_LINKER: &str = "-Clinker=cc";
-/// Keeps cold functions on separate pages, so that they do not become resident.
-const LAYOUT: &str = "SECTIONS { .text.unlikely : { *(.text.unlikely.*) } } INSERT AFTER .text;";
+/// Keeps hot functions together, so that a request touches few pages. Cold functions get pages of
+/// their own, which do not become resident.
+const LAYOUT: &str = "SECTIONS {
+    .text.hot : { *(.text.hot.*) }
+    .text.unlikely : { *(.text.unlikely.*) }
+} INSERT AFTER .text;";
 
 /// The tools that record a profile for a target that runs on this machine.
 pub(super) struct Profiler {
@@ -48,16 +67,21 @@ impl Profiler {
         if counters.exists() {
             fs::remove_dir_all(&counters).context("remove the previous counters")?;
         }
-        for (rows, window) in RUNS {
-            let mut bench = cargo("run");
-            bench.args(["--package=bench", "--", "compare", "--only", rows, "--window", window]);
-            bench.args(SIZE.split(' ')).arg("--etch").arg(&server);
-            bench.arg("--out").arg(directory.join("bench"));
-            output(bench.env("LLVM_PROFILE_FILE", counters.join("%p%c.profraw")))?;
-        }
 
         let (profile, layout) = (directory.join("etcd.profdata"), directory.join("layout.ld"));
-        output(Command::new(&self.profdata).args(["merge", "-o"]).args([&profile, &counters]))?;
+        let mut merge = Command::new(&self.profdata);
+        merge.args(["merge", "-o"]).arg(&profile);
+        for (number, Training { rows, window_seconds, weight }) in TRAININGS.iter().enumerate() {
+            let counters = counters.join(number.to_string());
+            let mut bench = cargo("run");
+            bench.args(["--package=bench", "--", "compare"]);
+            bench.args(["--only", rows, "--window", window_seconds]).args(SIZE.split(' '));
+            bench.arg("--etch").arg(&server).arg("--out").arg(directory.join("bench"));
+            output(bench.env("LLVM_PROFILE_FILE", counters.join("%p%c.profraw")))?;
+            merge.arg(format!("--weighted-input={weight},{}", counters.display()));
+        }
+        output(&mut merge)?;
+
         write(&layout, LAYOUT.to_owned())?;
         let profile = format!("-Cprofile-use={}", profile.display());
         let layout = format!("-Clink-arg=-Wl,-T,{}", layout.display());
