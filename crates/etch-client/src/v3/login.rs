@@ -260,13 +260,19 @@ impl Client {
 
         let Some(credentials) = self.credentials() else { return Ok(None) };
         let log_in = || self.clone().log_in(member.channel.clone(), credentials);
-        let token = member.login.join(log_in).await?;
-
-        // Auth may be enabled between a login that has found it disabled and this request.
-        if token.is_none() && matches!(*self.login().state(), State::Disabled) {
-            return Ok(Some(PLACEHOLDER_TOKEN.to_owned()));
+        if let Some(token) = member.login.join(log_in).await? {
+            return Ok(Some(token));
         }
-        Ok(token)
+
+        // The login has found auth disabled, but auth may be enabled before this request arrives. A
+        // login at another member may even have got a token meanwhile.
+        Ok(match &*self.login().state() {
+            State::Token(token) => Some(token.clone()),
+            State::DisabledWithoutToken => None,
+            State::Disabled | State::LoggedOut | State::PlaceholderRefused => {
+                Some(PLACEHOLDER_TOKEN.to_owned())
+            }
+        })
     }
 
     /// Requests a token. While a password is being changed, either the password source or the
