@@ -13,6 +13,7 @@ export const general = {
   messages: ["Messages", "消息"],
   undoThis: ["Undo", "撤销"],
   undoingNow: ["Undoing…", "正在撤销…"],
+  actionFailed: ["“{action}” has failed.", "“{action}”失败。"],
   dismiss: ["Dismiss", "忽略"],
   moreActions: ["More actions", "更多操作"],
   copyThisCommand: ["Copy the command", "复制命令"],

@@ -6,8 +6,8 @@ import { type MessageName, t } from "../messages";
 import { reloadViews } from "../server/session";
 import { Button, type ButtonLook } from "./button";
 import { useAction } from "./hooks";
+import { useLastingFailure } from "./lasting-failure";
 import { Busy, Problem } from "./status";
-import { notifyOfFailure } from "./toasts";
 
 export interface DialogLook {
   title: string;
@@ -75,42 +75,10 @@ export interface FormProps extends DialogLook {
 
 const fieldsOf = (data: FormData) => (name: string) => String(data.get(name) ?? "");
 
-/**
- * Moves a dialog's failure into a message if the dialog goes away by itself. The cause of a failure
- * often removes the dialog too: a colleague has deleted its row, or the login has ended.
- */
-function useLastingFailure(title: string) {
-  const state = useRef({ error: undefined as unknown, isGone: false, isClosed: false }).current;
-  const report = () => {
-    if (state.error && state.isGone && !state.isClosed) notifyOfFailure(state.error, title);
-  };
-  useLayoutEffect(
-    () => () => {
-      state.isGone = true;
-      report();
-    },
-    [],
-  );
-  return {
-    async track(work: Promise<unknown>, signal: AbortSignal) {
-      state.error = undefined;
-      await work.catch((error) => {
-        if (error !== signal.reason) state.error = error;
-        report();
-        throw error;
-      });
-    },
-    /** The user has closed the dialog, and so has seen its failure or given up. */
-    forget() {
-      state.isClosed = true;
-    },
-  };
-}
-
 /** A dialog that closes when its action has succeeded, and otherwise keeps what was typed. */
 export function FormDialog(props: FormProps & { onClose: () => void }) {
   const action = useAction();
-  const failure = useLastingFailure(props.title);
+  const failure = useLastingFailure([props.title, props.subject].join(" ").trim());
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     const data = new FormData(event.target as HTMLFormElement);

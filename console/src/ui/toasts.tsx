@@ -4,6 +4,7 @@ import { signal } from "@preact/signals";
 import { CircleAlert, CircleCheck, Undo2, X } from "lucide";
 import { useEffect, useState } from "preact/hooks";
 import { t } from "../messages";
+import { isStaleLogin } from "../server/http";
 import { Button } from "./button";
 import { useAction } from "./hooks";
 import { Icon } from "./icon";
@@ -13,7 +14,7 @@ interface Toast {
   id: number;
   text: string;
   undo?: Undo;
-  /** What the action applied to, if the text does not say. */
+  /** What the action applied to, if the text does not say; or why it has failed. */
   subject?: string;
   /** The message reports a failure, and stays until it is dismissed. */
   isFailure?: boolean;
@@ -38,7 +39,9 @@ export function notify(text: string, undo?: Undo, subject?: string): void {
 
 /** Shows why an action has failed, when its own view no longer can. */
 export function notifyOfFailure(error: unknown, action: string): void {
-  show({ text: explain(error), subject: action, isFailure: true });
+  // After an ended login, the page asks for a sign-in anyway.
+  const cause = isStaleLogin(error) ? undefined : explain(error);
+  show({ text: t("actionFailed", { action }), subject: cause, isFailure: true });
 }
 
 function show(toast: Omit<Toast, "id">): void {

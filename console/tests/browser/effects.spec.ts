@@ -169,7 +169,8 @@ test("a failure stays visible when its cause removes the dialog", async ({ ui, s
     await route.continue();
   });
   await ui.confirm("remove");
-  await expect(ui.toasts.getByRole("alert")).toContainText(ui.t("revokeRole", { role: "ann" }));
+  const action = `${ui.t("revokeRole", { role: "ann" })} ${ui.t("forAccount", { name: "ann" })}`;
+  await expect(ui.toasts.getByRole("alert")).toContainText(ui.t("actionFailed", { action }));
 });
 
 test("an Undo gives no access that a later change has added", async ({ ui, startCluster }) => {
