@@ -55,7 +55,8 @@ pub(crate) fn run(bless: bool) -> Result<()> {
         let text = std::fs::read_to_string(&path).context("read baseline")?;
         let baseline = Baseline::parse(&text)?;
 
-        // Further rounds can only lower a count, so they cannot fail one that has passed.
+        // A case's result is the lowest count of its rounds. So once a count is within the baseline,
+        // more rounds are useless. Cases in a ratio get all rounds, because both must be exact.
         let has_passed = |name: &str, count| {
             let is_in_ratio = RATIOS.iter().any(|(more, less, _)| [*more, *less].contains(&name));
             !is_in_ratio && baseline.compare(&host, name, count).verdict != Verdict::More

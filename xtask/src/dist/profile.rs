@@ -21,7 +21,8 @@ struct Training {
 
 /// Code that none of these runs is optimised for size.
 const TRAININGS: [Training; 3] = [
-    // These rows send few requests. Without a weight, part of their path would not count as hot.
+    // Typical load sends far fewer requests than the saturated loads below. Without a weight, the
+    // compiler would not treat all the code that serves typical load as hot.
     Training { rows: "real", window_seconds: "1", weight: 4 },
     Training {
         rows: "put-3,put-100k,put-auth,training,count,page-500,watch-1000,lock,gateway-put,\

@@ -238,7 +238,8 @@ impl Outlet {
         core.stats.sent_messages.add(count);
         core.shared.appends_out.note(append_count, bytes);
 
-        // As in etcd, the statistics of a follower leave out the appends on the message stream.
+        // Appends use the message stream only while the append stream is down. As in etcd, those
+        // count in the member's total above, but not in the statistics of the follower.
         if self.is_append_stream() {
             core.stats.follower.sent.add(append_count);
 

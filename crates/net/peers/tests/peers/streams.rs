@@ -173,7 +173,8 @@ async fn an_append_on_the_message_stream_is_counted() {
     let (mut messages, _) = open(&a, "HTTP/1.0").await;
     let append = Message { message_type: MessageType::App, ..read_index() };
 
-    // Until the stream is attached, appends are lost, because the peer has no URL.
+    // The member may not use the new stream yet, and has no other way to reach this peer. So the
+    // append is repeated until one has been sent.
     until(|| {
         a.transport.send(vec![append.clone()]);
         a.transport.appends_sent().count() > 0

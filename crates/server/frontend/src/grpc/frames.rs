@@ -334,7 +334,7 @@ impl<B> Frames<B> {
         };
 
         // The size after decompression is not announced. But a small request must not queue behind
-        // large ones, so a short message is tried out once all of it has arrived.
+        // large ones, so a short message is decompressed on trial once all of it has arrived.
         let compressed_bytes = missing + bytes.len();
         if compressed_bytes <= limits::REQUEST_SMALL_BYTES {
             let rest = self.check.unread.get(..*missing);
@@ -376,7 +376,8 @@ impl<B: Body<Data = Bytes> + Unpin> Stream for Frames<B> {
                 }
             }
 
-            // A new chunk may complete a compressed message, so the reservation is checked again.
+            // A new chunk may complete a compressed message that turns out to be large. So the loop
+            // starts again, and reserves memory for that message before it is decompressed.
             if self.check.unread.is_empty() {
                 let data = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                     Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
