@@ -101,6 +101,18 @@ impl Operator {
         self.json(command).as_array().expect("a list").iter().map(line).collect()
     }
 
+    /// Returns the first sample of `top` with at least `count` requests of `method`. On a busy
+    /// machine, a whole interval can pass in which the test's client hardly runs.
+    #[track_caller]
+    pub fn sample_with(&mut self, count: u64, method: &str, command: &str) -> Value {
+        let is_enough =
+            |row: &Value| row["name"] == method && row["requests"].as_u64() >= Some(count);
+        crate::eventually(&format!("{count} requests of {method} in a sample"), TIMEOUT, || {
+            let sample = self.json(command);
+            sample["methods"].as_array()?.iter().any(is_enough).then_some(sample)
+        })
+    }
+
     /// Returns all keys and values with a prefix, in one line.
     #[track_caller]
     pub fn keys(&mut self, prefix: &str) -> String {

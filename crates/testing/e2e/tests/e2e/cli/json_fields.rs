@@ -52,8 +52,12 @@ fn top_lists_all_rows_unless_a_limit_is_given() {
             }
         });
 
-        let mut rows = |line| site.json(line)["prefixes"].as_array().expect("rows").len();
-        assert!(rows("etcdctl top --interval 1s") >= 6);
-        assert!(rows("etcdctl top --interval 100ms --limit 2") <= 2);
+        // Any six consecutive reads have six prefixes.
+        let mut rows = |reads, line| {
+            let sample = site.sample_with(reads, "Range", line);
+            sample["prefixes"].as_array().expect("rows").len()
+        };
+        assert_eq!(rows(6, "etcdctl top --interval 1s"), 6);
+        assert_eq!(rows(3, "etcdctl top --interval 500ms --limit 2"), 2);
     });
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use e2e::wait::SetAtEnd;
-use e2e::{Operator, http};
+use e2e::{Operator, TIMEOUT, eventually, http};
 
 #[test]
 fn top_sums_requests_over_members_and_lists_unreachable_ones() {
@@ -20,9 +20,12 @@ fn top_sums_requests_over_members_and_lists_unreachable_ones() {
                 http::get(v2, "/v2/keys/old/config/k").expect("a reply");
             }
         });
-        let table = site.ok("etcdctl top --interval 500ms --depth 1");
+        let table = eventually("a sample with a read", TIMEOUT, || {
+            Some(site.ok("etcdctl top --interval 500ms --depth 1"))
+                .filter(|table| table.contains("  Range\n"))
+        });
         assert!(table.starts_with("m0, m1, m2: ") && table.contains("  /registry/\n"), "{table}");
-        site.json("via $M0 top --interval 1s")
+        site.sample_with(5, "v2 GET", "via $M0 top --interval 1s")
     });
     let names = |table: &str| {
         Vec::from_iter(load[table].as_array().expect("rows").iter().map(|row| row["name"].clone()))
