@@ -78,6 +78,13 @@ impl Process {
     /// If the process does not run.
     #[must_use]
     pub fn status(&self, label: &str) -> u64 {
+        // `spawn` can return before the child has left the memory of this process. Until then, its
+        // status shows our sizes, and its `exe` our binary.
+        let binary = |id: u32| std::fs::read_link(format!("/proc/{id}/exe")).ok();
+        wait::eventually("the child's own program", wait::TIMEOUT, || {
+            (binary(self.id()) != binary(std::process::id())).then_some(())
+        });
+
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()));
         let status = status.expect("the process runs");
         let line = status.lines().find_map(|line| line.strip_prefix(label));
