@@ -78,8 +78,8 @@ impl Process {
     /// If the process does not run.
     #[must_use]
     pub fn status(&self, label: &str) -> u64 {
-        // `spawn` can return before the child has left the memory of this process. Until then, its
-        // status shows our sizes, and its `exe` our binary.
+        // A new child shares the test's memory until it has loaded its own program, and `spawn` can
+        // return just before that. Wait, or the sizes below would be those of the test.
         let binary = |id: u32| std::fs::read_link(format!("/proc/{id}/exe")).ok();
         wait::eventually("the child's own program", wait::TIMEOUT, || {
             (binary(self.id()) != binary(std::process::id())).then_some(())
