@@ -129,8 +129,11 @@ impl Machine {
             count += usize::from(!was_held);
             let left = self.time_to_next_read(*known.lease, hold);
             file.held_for = Some(file.held_for.map_or(left, |other| other.min(left)));
-            found.restore(&key, &known.value);
-            file.keys.insert(key, Known { hold: Some(hold), ..known });
+
+            // Slices would keep a whole response in memory for each read that missed a new key.
+            let [key, value] = [&key, &known.value].map(|it| Bytes::copy_from_slice(it));
+            found.restore(&key, &value);
+            file.keys.insert(key, Known { value, hold: Some(hold), ..known });
         }
         count
     }

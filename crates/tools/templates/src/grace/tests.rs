@@ -1,4 +1,4 @@
-//! Which watched write decides about a missing key.
+//! Which watched write decides about a missing key, and what a held key keeps in memory.
 
 use bytes::Bytes;
 use etch_client::mvccpb::KeyValue;
@@ -73,4 +73,23 @@ fn the_last_lease_of_a_deleted_key_decides_its_grace_period() {
     ] {
         assert_eq!(is_kept(steps), expected, "{steps:?}");
     }
+}
+
+#[test]
+fn a_held_key_does_not_keep_its_response_in_memory() {
+    let mut machine = Machine::new(Duration::from_secs(20));
+    let now = Duration::from_secs(10);
+    machine.handle(now, Input::Contact);
+    let (response, mut expiring) = (Bytes::from(b"key=value".to_vec()), Expiring::default());
+
+    let mut present = Found::default();
+    present.restore(&response.slice(..3), &response.slice(4..));
+    present.expiries.insert(response.slice(..3), Expiry::Lease(SHORT));
+    machine.read(now, &mut expiring, &mut present);
+    drop(present);
+
+    let mut absent = Found::default();
+    machine.read(now, &mut expiring, &mut absent);
+    assert_eq!(absent.values, [("key".into(), "value".into())].into());
+    assert!(response.is_unique());
 }
