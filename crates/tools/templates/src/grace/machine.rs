@@ -130,7 +130,7 @@ impl Machine {
             let left = self.time_to_next_read(*known.lease, hold);
             file.held_for = Some(file.held_for.map_or(left, |other| other.min(left)));
 
-            // Slices would keep a whole response in memory for each read that missed a new key.
+            // The key and value are slices of an old response. Copy them, so that it can be freed.
             let [key, value] = [&key, &known.value].map(|it| Bytes::copy_from_slice(it));
             found.restore(&key, &value);
             file.keys.insert(key, Known { value, hold: Some(hold), ..known });

@@ -1,4 +1,4 @@
-//! Which watched write decides about a missing key, and what a held key keeps in memory.
+//! Tests whether a key that disappears after an outage is held, and that holding it wastes no memory.
 
 use bytes::Bytes;
 use etch_client::mvccpb::KeyValue;
